@@ -1,17 +1,17 @@
-//! Runs: the composition root. Everything meets here and nowhere else.
+//! The agent: the composition root that connects all other crates.
 //!
 //! ```text
 //! start ▼  dns (last-known-good) · http · audit · group · peers · tasks · api      stop ▲
 //! ```
 //!
-//! [`run`] is a whole agent on real sockets and disks. [`RunningAgent`] is its inside, with the world passed in
-//! through seams, which is what the simulation runs. What happens in the background is a supervised task with a name.
+//! [`run`] starts an agent on real sockets and disks. The simulator runs [`RunningAgent`], whose
+//! I/O is injected. All background work runs in named, supervised tasks.
 //!
-//! The modules form layers, lowest first: `config`, `context`, the features, `telemetry`, `supervisor`. A module never
+//! Layers, lowest first: `config`, `context`, the features, `telemetry`, `supervisor`. No module
 //! imports from a higher layer, and `failover` imports no other feature.
 //!
-//! What must never become true: two leaves that meet anywhere else; DNS that waits for anything else to start or
-//! that stops before everything else has.
+//! Invariants: leaf crates are connected only here. DNS starts without waiting for any other
+//! component, and stops last.
 
 mod access;
 mod audit;

@@ -1,12 +1,12 @@
-//! What each method needs, checked before a service sees the request.
+//! Access control: per-method authorization, credentials, secrets and quotas.
 //!
-//! A caller whom no binding allows a method's verb anywhere is refused here. Whether a change is allowed in its place is judged by
-//! `apply`, in the log's order.
+//! A caller with no binding for the method's verb is denied before the service runs. `apply` checks
+//! the scope of a change, in log order.
 //!
-//! Denials become part of the audit log: each denied change with its method and object, and reads once in [`QUIET`] for each caller
-//! and verb. So does, once a day, that a binding was used. A denial that the group cannot record waits in the node's spool.
+//! Denied changes are audited with method and object, denied reads once per [`QUIET`], caller and
+//! verb, and binding use once a day. Denials that the group cannot record are spooled locally.
 //!
-//! A region group is judged by the global group's rights, and inherits the latest of these before each change.
+//! A region group uses the global group's permissions, and syncs them before each change.
 
 mod agents;
 mod binding_expiry;

@@ -1,6 +1,6 @@
-//! AuditService: the chain of the node that answers. Reading it blocks, so threads of its own read it ([`crate::audit::reader_pool`]).
+//! `AuditService`: serves the local audit chain. Blocking reads run on [`reader_pool`] threads.
 //!
-//! Streams read a page when the client has taken the one before, so one that nobody reads holds a page and no thread.
+//! Streams read one page at a time on demand, so an idle stream holds a page but no thread.
 
 pub(crate) mod attester;
 mod proofs;

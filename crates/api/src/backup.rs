@@ -1,4 +1,4 @@
-//! What the API asks of the node for a backup. The API only passes its encrypted bytes on.
+//! Backup and restore services, and the node's backup interface. The API only relays ciphertext.
 
 pub(crate) mod create;
 pub(crate) mod restore;

@@ -1,4 +1,4 @@
-//! ClusterService: the members, and the node that answers. Answered with or without a leader.
+//! Cluster membership, joins and forced recovery. `ClusterService` responds even without a leader.
 
 mod force_recovery;
 pub(crate) mod join;

@@ -1,6 +1,6 @@
-//! What the API needs of agreement: to propose, to read what is agreed, and to know who agrees.
+//! The API's interface to consensus: proposals, reads and membership.
 //!
-//! A seam, so that the services can be tested without Raft. The group of `consensus` is the one that runs.
+//! It lets services be tested without Raft. Production uses the Raft group.
 
 mod group;
 

@@ -1,17 +1,17 @@
-//! Serves: the public gRPC API, and with it the trust boundary.
+//! The public gRPC API, which is also the trust boundary.
 //!
 //! ```text
-//! client ══mTLS══▶ door (how many) ─▶ gate (who, how often) ─▶ routing (which group) ─▶ intake (how much) ─▶ service
+//! client ══mTLS══▶ listener ─▶ authentication, rate limit ─▶ routing ─▶ admission ─▶ service
 //! service ─┬─▶ Consensus::propose ─▶ Outcome
 //!          └─▶ read index, then View
 //! ```
 //!
-//! Who asks is read from the client's certificate, or told by the member that passes a request on; in clear text, which is
-//! served on loopback alone, the client names itself. Every node answers every request: what only the leader can do is forwarded below. Every
-//! refusal is a `Status` with a stable reason, what to do next, and the request's id.
+//! Callers are identified by certificate or by the forwarding member; over plaintext (loopback
+//! only) they name themselves. Any node accepts any request and forwards leader-only work. Every
+//! error is a `Status` with a stable reason, a suggested action and the request ID.
 //!
-//! What must never become true: a change without a request id; an answer that depends on anything but one view read
-//! once; a queue, map or number of streams that a client can grow without bound.
+//! Invariants: every change has a request ID. A response depends only on one view, read once. No
+//! client can grow a queue, a map or the number of streams without bound.
 
 mod access;
 mod audit;

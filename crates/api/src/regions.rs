@@ -1,4 +1,4 @@
-//! RegionService: the register of region groups, the owners of zones, and the start of a move.
+//! Request routing between regions, and `RegionService`: groups, zone ownership and migration.
 
 mod group_check;
 pub(crate) mod rbac_sync;

@@ -1,4 +1,4 @@
-//! ResourceService: every plain kind goes the same way, and so does who may do what.
+//! `ResourceService`: uniform handling and authorization of resources, with freezes and revisions.
 
 mod freezes;
 mod revisions;

@@ -1,7 +1,7 @@
-//! Puts the services together and serves them on a listener until told to stop.
+//! The gRPC server and its middleware: authentication, rate limits and admission control.
 //!
-//! Stopping: health says so, then nothing more is accepted, streams end with a status that says so, requests that are at
-//! work are finished, and then it returns.
+//! On shutdown it fails health checks, stops accepting, ends streams with a shutdown status, and
+//! finishes in-flight requests before it returns.
 
 pub(crate) mod admission;
 pub(crate) mod caller;

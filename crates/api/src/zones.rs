@@ -1,4 +1,4 @@
-//! Zones of RegistryService.
+//! The zone methods of `RegistryService`, DNSSEC and TSIG keys, and DNS propagation checks.
 
 pub(crate) mod dns;
 mod dnssec_keys;

@@ -1,4 +1,4 @@
-//! Notices that the store no longer holds what it had stored, and remembers that until it is told.
+//! Detects tampering with the audit store, and keeps each finding until it is reported.
 //!
 //! | what happened on disk | how it is found |
 //! |---|---|

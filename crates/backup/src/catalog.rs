@@ -1,4 +1,4 @@
-//! The scheduled backups of one cluster in a store: their names, and which of them are kept.
+//! The catalog of a cluster's scheduled backups in a store: naming and retention.
 //!
 //! ```text
 //! prod-20261226T091500Z-3fa29c1e-1207.backup               cluster, time, mark, number
@@ -8,8 +8,8 @@
 //! The mark comes from the cluster's name, its first schedule and its generation. So a cluster of
 //! the same name, and one that was restored or recovered, take these files for foreign ones.
 //!
-//! What must never become true: the deletion of a foreign file, of the newest backup, of the newest
-//! that passed a rehearsal, or of a file whose audit records a kept backup needs.
+//! Invariant: retention never deletes a foreign file, the newest backup, the newest that passed a
+//! rehearsal, or a file whose audit records a retained backup needs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

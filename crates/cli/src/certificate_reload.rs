@@ -1,4 +1,4 @@
-//! A client's certificate files, followed while a command runs.
+//! Reloads the client's certificate files while a command runs.
 //!
 //! `guard`, `endpoint heartbeat` and `ui` outlast certificates and authorities. A thread of its own
 //! reads the files, so that no request waits for a disk. Files that cannot be used change nothing.

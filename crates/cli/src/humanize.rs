@@ -1,4 +1,4 @@
-//! The words for numbers: states, durations and times, the same in every command.
+//! Formats states, durations and times consistently for all commands.
 
 use std::borrow::Borrow;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The command line and every client command.
+//! The command-line parser and all client commands.
 //!
-//! The crate does not depend on the agent, so it builds beside it, and on systems other than Linux.
-//! Nothing is decided here that the cluster has to decide: commands send and show.
+//! This crate does not depend on the agent, so it builds in parallel and on non-Linux systems.
+//! Commands send requests and print results; decisions are left to the cluster.
 
 mod certificate_reload;
 mod cli;

@@ -1,12 +1,12 @@
-//! Reads that are answered without a quorum too, and then say how old they are.
+//! Reads that fall back to stale data without a quorum, and report its age.
 //!
 //! ```text
-//! what is agreed on ─▶ answer
-//!        └─ no quorum confirms it ─▶ what one member knows ─▶ answer, a line on standard error, `as_of` in the data
+//! consistent read ─▶ answer
+//!        └─ no quorum ─▶ local read ─▶ answer, a warning on stderr, `as_of` in the data
 //! ```
 //!
-//! An operator needs to see what was declared most when nothing can be changed. Whoever asks with `--stale` does not wait
-//! for a quorum at all. Whoever follows a member hears when it falls behind the others.
+//! Operators need reads most when changes are impossible. `--stale` skips the wait for a quorum. A
+//! watcher is warned when its member falls behind.
 
 use std::pin::pin;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Text as people save it, read like the agent's configuration, and values in quotes that a word processor made.
+//! Decodes text files as the agent does its configuration, and handles typographic quotes.
 
 use std::io;
 use std::path::Path;

@@ -210,7 +210,7 @@ pub struct GroupDeps {
 
 impl std::fmt::Debug for GroupDeps {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Seams")
+        f.write_str("GroupDeps")
     }
 }
 

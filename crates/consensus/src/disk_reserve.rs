@@ -1,16 +1,16 @@
-//! Room that is kept back on the disk, so that a group goes on where something else has filled it.
+//! Reserved disk space that keeps a group running when the disk fills up.
 //!
 //! ```text
-//! a write finds no room ─▶ the file `room` gives up a part ─▶ the same write again ─▶ taken back once there is room
+//! disk full ─▶ the file `room` shrinks ─▶ retry the write ─▶ refill when space returns
 //! ```
 //!
-//! Only what an agent must write to take part draws on it: the log, the small files beside it, and snapshots. Without it
-//! an agent could begin no boot on a full disk, could not vote, and agreed on no failover. It lasts for thousands of
-//! entries, as changes are refused while the audit log has no room either.
+//! Only the log, its metadata files and snapshots use it. Without it, an agent on a full disk could
+//! not boot, vote or commit a failover. It lasts for thousands of entries, since changes are
+//! rejected while the audit log has no space.
 //!
-//! A write that found no room has told nobody that it is durable, so it may be repeated; a failed sync never is. Other
-//! programs may be quicker to take what was given up, and then the group ends on this agent until there is room. So it does on
-//! file systems that cannot allocate.
+//! A write that ran out of space was never acknowledged, so it can be retried; a failed sync never
+//! is. If another program takes the freed space, or the file system cannot preallocate, the group
+//! stops on this agent until space is available.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Result};

@@ -1,11 +1,10 @@
-//! Whom to ask for what is damaged here: the members that this one knew last, in a file of their own.
+//! The last known members, stored in a separate file so that log repair can find peers.
 //!
-//! The log and the snapshot name the members as well, but cannot be read when the others are needed most. The
-//! configuration names those that the cluster began with, and nobody at an agent that joined later. All of them may have
-//! been replaced since.
+//! The log and snapshot also list members, but may be the damaged files. The configuration lists
+//! only the initial members (none on an agent that joined later), which may all have been replaced.
 //!
-//! Nothing is decided by this file. Whoever is asked shows its certificate, and what it gives is checked. A file that is
-//! absent, damaged or old costs an answer at the most.
+//! The file is only a hint: peers are authenticated and their data is verified. If it is missing,
+//! damaged or stale, at worst a request goes unanswered.
 
 use holdfast_types::AgentId;
 

@@ -1,16 +1,16 @@
-//! Agrees: openraft, the log store, snapshots and the [`Group`] handle.
+//! Raft consensus: openraft, the log store, snapshots and the [`Group`] handle.
 //!
 //! ```text
-//! propose ─▶ leader ─▶ LogStore (redb, fsync) ─▶ quorum ─▶ StateMachine (core State) ─▶ AuditSink, watch<Arc<View>>
+//! propose ─▶ leader ─▶ LogStore (redb, fsync) ─▶ quorum ─▶ StateMachine ─▶ AuditSink, View
 //!                └─ Network ══Wire══▶ Group::handle of the peers
 //! ```
 //!
-//! Raft lives behind one concrete handle. Votes and entries are durable before anyone is told; a storage failure ends
-//! the group on this agent, as does an entry that is not understood, and leaves its view. Entries, snapshots and
-//! messages have our own versioned encoding.
+//! Votes and entries are durable before they are acknowledged. A storage failure or an unknown
+//! entry stops the group on this agent, and its last view stays available. Entries, snapshots and
+//! messages use Holdfast's own versioned encoding.
 //!
-//! What must never become true: an openraft type in the public API, or on disk or wire; a lease read; an
-//! acknowledgement before an fsync; a node that lost its log and still votes.
+//! Invariants: no openraft type appears in the public API, on disk or on the wire. There are no
+//! lease reads. Nothing is acknowledged before fsync. A node that lost its log does not vote.
 
 mod audit_sink;
 mod clocks;

@@ -1,25 +1,25 @@
 //! The authoritative DNS server, which answers from the newest view of the replicated state.
 //!
 //! ```text
-//! Publisher::publish ─▶ ArcSwap<Published> ─┬─▶ UDP threads ┐                      ┌─▶ plain: the compiled Table
-//!        │ (only what is newer)             └─▶ TCP loops  ─┴─▶ Responder: screen ─┼─▶ hickory RequestHandler ─▶ core::answer
-//!        ▼                                                                         └─▶ no reply, or an error
+//! Publisher::publish ─▶ ArcSwap<Published> ─┬─▶ UDP threads ┐             ┌─▶ fast path: Table
+//!        │ (only what is newer)             └─▶ TCP loops  ─┴─▶ precheck ─┼─▶ hickory handler
+//!        ▼                                                                └─▶ drop, or error
 //!   LkgWriter ─▶ last-known-good file ─▶ (next start) served until the first publication
 //! ```
 //!
-//! Each group has such a lane, and queries get one view that joins them (`view/publish/lanes.rs`).
+//! Each group has one such lane. Queries see a merged view (`view/publish/lanes.rs`).
 //!
 //! The pure `holdfast_failover::answer` decides the answers.
 //!
-//! - Plain questions (addresses, no data, no such name) are answered from a compiled table, without
+//! - Simple queries (addresses, NODATA, NXDOMAIN) are answered from a compiled table, without
 //!   allocation or locks. Each publication compiles only what changed.
-//! - hickory-server answers all other questions behind one `RequestHandler`, on the same thread.
-//! - Both ways give the same bytes (`tests/dns/equal.rs`).
+//! - hickory-server answers all other queries behind one `RequestHandler`, on the same thread.
+//! - Both paths produce the same bytes (`tests/dns/equal.rs`).
 //!
 //! This crate does itself what hickory-server 0.26.3 lacks or does unsafely. It has its own sockets
 //! and accept loop, and `Responder` checks each message first.
 //!
-//! `serve/xdp` answers UDP past the kernel's network stack, at interfaces that ask for it.
+//! `serve/xdp` bypasses the kernel's network stack for UDP on the configured interfaces.
 //!
 //! TCP, TLS, HTTPS and QUIC send the replies of the same `Responder`. Over streams, `Streams` may
 //! reply with many messages (transfers), or when the group has decided (updates).

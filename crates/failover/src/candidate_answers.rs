@@ -1,15 +1,15 @@
-//! Prospects: the possible future answers of a service.
+//! Candidate answers: those that a service may return in the future.
 //!
-//! So agents can sign an answer before the failover that brings it.
+//! They let agents sign an answer before the failover that needs it.
 //!
 //! ```text
-//! one endpoint alone ─▶ pools, and all of them ─▶ one more or less than now ─▶ ever more of them out … up to MOST
+//! one endpoint ─▶ pools, all ─▶ one more or less than now ─▶ more removed … up to MOST
 //! ```
 //!
-//! A selection serves some endpoints of one pool, or of all pools. Likely prospects come first,
+//! A selection serves some endpoints of one pool, or of all pools. Likely candidates come first,
 //! because those beyond [`MOST`] are left out; a caller must do without them.
 //!
-//! Invariant: nothing is decided here. A prospect that never comes true costs only memory.
+//! Invariant: nothing is decided here. An unused candidate costs only memory.
 //!
 //! Latencies are not considered. So a choice by latency among several endpoints is foreseen only if
 //! it takes one of them, or all.

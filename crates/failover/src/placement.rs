@@ -1,4 +1,4 @@
-//! Guidance: what recovery plans and drills lay on a service, beside the orders of operators.
+//! Placements and faults that recovery plans and drills apply to a service, alongside overrides.
 //!
 //! ```text
 //! override > pause > placement of a plan > automatic decision > fault of a drill

@@ -1,4 +1,4 @@
-//! Round: a probe, and the probes that join it while it is overdue.
+//! A probe round: one probe, plus the additional probes started while it is overdue.
 //!
 //! ```text
 //!  first probe   ├──────────────────────────────────────┤ the declared timeout
@@ -10,7 +10,7 @@
 //!
 //! So silence is decided after one timeout, and not after `fall` of them. The rules:
 //!
-//! - The first probe has the whole timeout. The others count only if it has timed out. So an endpoint
+//! - The first probe has the whole timeout. The others count only if it times out, so an endpoint
 //!   that answers within the timeout is never down.
 //! - A pass of any probe ends the round, and nothing else of it counts.
 //! - A round has at most four probes, which begin at least the `confirm` gap apart.

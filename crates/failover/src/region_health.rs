@@ -1,6 +1,6 @@
-//! Sights: how each region of observers sees an endpoint, over all its probed checks.
+//! An endpoint's health as seen from each observer region, across all its probed checks.
 //!
-//! They restate the tallies from which verdicts come, and count no opinion again.
+//! It is derived from the verdict tallies, without recounting opinions.
 
 use alloc::vec::Vec;
 

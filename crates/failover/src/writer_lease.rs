@@ -1,7 +1,7 @@
-//! Authorizations: which endpoint of an exclusive service may write, and for how long.
+//! Writer leases: which endpoint of an exclusive service may write, and for how long.
 //!
 //! ```text
-//! granted(A, epoch) ─ the selection wants B ─▶ withdrawn ─ all acknowledge, or the lease is over ─▶ granted(B)
+//! granted(A, epoch) ─ B selected ─▶ withdrawn ─ all acknowledge, or lease ends ─▶ granted(B)
 //! ```
 //!
 //! A lease is never logged. Its holder notes its own clock, and then reads the state through a

@@ -1,4 +1,4 @@
-//! The pace at which each kind of receiver takes notifications.
+//! Notification rate limits for each kind of receiver.
 
 use std::time::Duration;
 

@@ -76,7 +76,7 @@ pub(crate) struct Attempt {
     pub(crate) means: Arc<AttemptContext>,
 }
 
-/// A place at the gate of the host, and one at that of the agent.
+/// A per-host permit and an agent-wide permit.
 type ProbePermits<'a> = (Place<'a>, Place<'a>);
 
 impl Attempt {

@@ -1,8 +1,8 @@
-//! When a target is probed: at a fixed rate, at a phase and with a jitter that follow from the target and the agent.
+//! Probe timing: a fixed rate, with phase and jitter derived from the target and the agent.
 //!
-//! The phase spreads the targets of one agent over the interval. The observers of one target take turns by the wall
-//! clock (`core::stagger`); an agent that is not admitted yet has a phase of its own.
-//! Nothing here is random, so that a simulation of one seed is always the same.
+//! The phase spreads an agent's targets over the interval. A target's observers are staggered by
+//! wall clock; an agent that is not yet admitted uses its own phase. Nothing is random, so
+//! simulations are reproducible.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const FIRST_WITHIN: Duration = Duration::from_secs(1);
 /// The jitter is below this fraction of the interval.
 const JITTER: u64 = 20;
 
-/// This agent's turn among the observers.
+/// This agent's phase among the observers.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ObserverPhase {
     pub(crate) stagger: Stagger,

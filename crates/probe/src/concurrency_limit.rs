@@ -1,14 +1,14 @@
-//! Bounds the probes under way, and shares the places when too many are due.
+//! Limits concurrent probes and shares the slots fairly under overload.
 //!
-//! An endpoint that hangs keeps its place a thousand times longer than one that answers. In one
-//! queue, such endpoints would soon have all places. So each [`Lane`] has its own queue.
+//! An endpoint that hangs keeps its slot a thousand times longer than one that answers. In one
+//! queue, such endpoints would soon have all slots. So each [`Lane`] has its own queue.
 //!
-//! - A free place goes to the waiting lane that has the fewest, by [`WEIGHTS`]. So no lane starves.
-//! - Slow probes often end in waves. They leave some places free, so that a quick one waits for no wave.
-//! - Within a lane, the target with the most rounds in vain is first ([`Rank`]). So overload stretches all
+//! - A free slot goes to the waiting lane that has the fewest, by [`WEIGHTS`]. So no lane starves.
+//! - Slow probes often end in waves. They leave some slots free, so fast probes need not wait.
+//! - Within a lane, targets are ordered by most missed rounds ([`Rank`]), so overload stretches all
 //!   intervals by the same factor, and long ones do not crowd out short ones.
-//! - Once a gate has seen two namespaces, each may fill only three quarters of it, by the same rules.
-//!   Within a lane, namespaces take turns: of the next [`COMPARED`], that with the fewest places is first.
+//! - Once two namespaces were seen, each may fill only three quarters of it, by the same rules.
+//!   Within a lane, namespaces take turns: of the next [`COMPARED`], the least served goes first.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

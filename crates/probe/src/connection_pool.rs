@@ -43,7 +43,7 @@ pub(crate) struct Origin {
     pub(crate) terms: Option<u64>,
 }
 
-/// The spare connections of a prober.
+/// A prober's idle connections.
 #[derive(Debug)]
 pub(crate) struct ConnectionPool {
     room: Arc<Semaphore>,

@@ -1,9 +1,8 @@
-//! Measures how much of its time this process does not get: because others keep the processors, or because it has more
-//! to do than they can.
+//! Measures CPU starvation, whether caused by other processes or by this one's own load.
 //!
-//! A ticker sleeps for [`TICK`] again and again while probes are under way. What it wakes up too late is time in which no
-//! probe could go on either. A probe's deadline is put off by as much, so an endpoint is judged by the time that this
-//! node had for it; where too much was lost, the observer abstains.
+//! While probes run, a ticker repeatedly sleeps for [`TICK`] and measures how late it wakes. Probe
+//! deadlines are extended by that delay, so it is not blamed on the endpoint. If too much time was
+//! lost, the observer abstains.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Tries several ways to one end side by side, as RFC 8305 does with the addresses of a name.
+//! Races connection attempts, as in Happy Eyeballs (RFC 8305).
 //!
-//! The first attempt begins at once, the next one when an attempt has failed or has taken `stagger`. The first that
-//! succeeds ends the others. So a way that swallows everything costs one `stagger`, not the whole time there is.
+//! The first starts immediately, and each next one after a failure or after `stagger`. The first
+//! success cancels the rest, so a black-holed address costs one `stagger`, not the whole timeout.
 
 use std::future::Future;
 use std::time::Duration;

@@ -1,12 +1,12 @@
-//! A connection in HTTP/1.1: sends the bytes of a request, and reads the answer in the probe's own task.
+//! An HTTP/1.1 connection that sends a request and reads the response in the probe's own task.
 //!
 //! ```text
-//!  bytes ─▶ tidy ─▶ Answer, and the line if it stays open
+//!  bytes ─▶ fast path ─▶ Answer, and the connection if it stays open
 //!             └─ odd, long, or cut off ─▶ hyper reads all bytes again ─▶ Answer, or what is wrong
 //! ```
 //!
-//! Invariant: a line is idle only if the last answer has ended and nothing has followed it. So no probe takes the answer
-//! to another request for its own.
+//! Invariant: a connection is idle only if the last response is complete and no bytes followed it,
+//! so a probe never reads another request's response.
 
 use std::io;
 

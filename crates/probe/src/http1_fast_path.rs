@@ -1,7 +1,7 @@
-//! Reads the answers in HTTP/1 that have only one meaning, from their bytes so far.
+//! A fast parser for unambiguous HTTP/1 responses, complete or partial.
 //!
-//! Most answers to a probe are such. All others are [`Reading::Odd`], and hyper reads them. So nothing here is an error,
-//! and hyper alone says what is wrong with an answer.
+//! Most probe responses qualify. The rest are [`Reading::Odd`] and fall back to hyper, which alone
+//! reports parse errors.
 //!
 //! Invariant: hyper finds the same status and body in the bytes of a [`ParsedResponse`].
 

@@ -1,20 +1,20 @@
-//! Probes every endpoint as its checks say, and keeps this agent's observation of each.
+//! Runs health checks against endpoints and keeps this agent's latest observation of each.
 //!
 //! ```text
-//!  View ─▶ Scheduler ─▶ Prober ─▶ Sample ─▶ Sampler (core) ─▶ Digest ══▶ reporter
+//!  View ─▶ Scheduler ─▶ Prober ─▶ Sample ─▶ Sampler ────────▶ Digest ══▶ reporter
 //!             ▲  when, how many     what was found   thresholds    latest opinion per target
 //!             └── ConfirmHandle (an observer asks for a burst)
 //! ```
 //!
 //! Each kind of check has an `async fn` that probes under one deadline, and returns the raw result.
-//! The core applies the thresholds. The [`Digest`] is a map of the latest observations and not a
+//! The sampler applies the thresholds. The [`Digest`] is a map of the latest observations and not a
 //! queue, so many changes cost no more than few.
 //!
 //! Invariants:
 //!
 //! - A failure of this machine is never reported as a failure of an endpoint.
 //! - No probe connects to an address that the [`AddressPolicy`] denies.
-//! - Decisions about health are taken in the core, and never here.
+//! - Health verdicts are decided by the state machine, never here.
 
 mod attempt;
 mod batch;

@@ -1,21 +1,21 @@
-//! Seals: secrets that stand in replicated state, in snapshots and on every disk, are readable only by agents that
-//! hold a sealing key.
+//! Encrypts secrets in the replicated state, in snapshots and on disk, so that only agents with a
+//! sealing key can read them.
 //!
 //! ```text
-//! key files ─▶ SealingKeys ─┬─ seal(secret, context) ─▶ core::Sealed ══▶ log, snapshot
+//! key files ─▶ SealingKeys ─┬─ seal(secret, context) ─▶ Sealed ══▶ log, snapshot
 //!              (first seals, ──┴─ open(sealed, context) ◀─ any agent with that key
 //!               all open)
 //! ```
 //!
-//! AES-256-GCM with a random nonce; the context (what the secret is for, such as `dnssec example.test 4711`) is
-//! authenticated, so that a sealed secret cannot be moved to another place in the state. A key is told by the first
-//! eight bytes of a hash of it. The keys of an agent change while it runs, and the group chooses the one that seals.
+//! The cipher is AES-256-GCM with a random nonce. The context (such as `dnssec example.test 4711`)
+//! is authenticated, so a sealed secret cannot be moved within the state. A key's ID is the first
+//! eight bytes of its hash. Keys can change at run time, and the group selects the active one.
 //!
-//! A secret that is stored in plain text is sealed for each reader. Its nonce is an HMAC-SHA-256 of the secret and its
-//! context, so that all readers get the same text.
+//! A secret that is stored in plain text is sealed for each reader. Its nonce is an HMAC-SHA-256 of
+//! the secret and its context, so that all readers get the same text.
 //!
-//! What must never become true: a secret in the log, in an error or in a debug print; a sealed value that opens under
-//! another context. What it deliberately does not decide: who may ask for a secret, and where key files come from.
+//! Invariants: no secret appears in the log, an error or debug output. A sealed value opens only
+//! under its own context. Authorization and key distribution are up to the caller.
 
 mod checks;
 mod file;

@@ -1,4 +1,4 @@
-//! Commands, one per file; each checks first and changes after, so a rejection changes nothing.
+//! Shared command validation. Commands validate before they write, so a rejection changes nothing.
 
 use alloc::string::{String, ToString};
 use core::time::Duration;

@@ -1,8 +1,8 @@
-//! The view: the published part of the state, immutable, and published once per batch.
+//! The view: an immutable copy of the readable state, published once per batch.
 //!
 //! The API and the agent's tasks read a [`View`]; DNS and probes see it only as a [`FailoverView`].
-//! Unchanged parts are shared with the view before. So a publication costs only what changed, and
-//! so does finding the changes ([`SharedMap::differences`]).
+//! Unchanged parts are shared with the previous view, so the cost of publishing and of diffing is
+//! proportional to the change ([`SharedMap::differences`]).
 
 pub(crate) mod publish;
 

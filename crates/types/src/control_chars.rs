@@ -1,4 +1,4 @@
-//! Characters that change how others are shown.
+//! Control characters that change how text is displayed.
 
 /// Returns `true` for a character that changes the direction of the text after it.
 ///

@@ -1,17 +1,17 @@
-//! Speaks: protobuf messages, their conversions to and from the core, entry encoding, and the ways agents talk.
+//! Protobuf conversions, log entry encoding, and the transport between agents.
 //!
 //! ```text
-//! holdfast_proto (as pb)  ◀──convert──▶ holdfast_core      entry, command, outcome, report: what is stored or sent
-//!                                                          peer: agent ⇄ agent, one envelope for every kind
+//! holdfast_proto (as pb)  ◀──convert──▶ domain types       codec: stored and transmitted bytes
+//!                                                          peer: agent ⇄ agent, in one envelope
 //! ```
 //!
-//! Decoding is total: any bytes give a value or a [`DecodeError`] that says what is wrong and where. Stored messages
-//! begin with a format number, so that an old node stops at what it does not understand and does not guess.
+//! Decoding is total: any input yields a value or a [`DecodeError`] with cause and location. Stored
+//! messages start with a format number, so an old node stops at an unknown format.
 //!
-//! What it deliberately does not do: judge. A decoded service may still be impossible; `apply` says so.
+//! Decoding does not validate semantics: `apply` may still reject a decoded service.
 //!
-//! What must never become true: a value that changes on its way through bytes and back in a manner that two replicas
-//! could disagree about; a prost type in a room other than `api` and `consensus`.
+//! Invariants: an encoding round trip never changes a value in a way that could make replicas
+//! diverge. Outside this crate, prost types belong only in `api` and `consensus`.
 
 pub mod agent;
 pub mod ca;

@@ -1,9 +1,9 @@
-//! The agent's certificate, read again when its files change: what peers and clients of the API are shown, and whom the
-//! agent trusts.
+//! Reloads the agent's peer and API certificate and its trusted CAs when their files change.
 //!
-//! Files are looked at by content, so that replaced links are seen. What cannot be used (a pair of which one half is
-//! written, a certificate of another agent, an authority that did not sign it) leaves in use what is, and is tried again
-//! at each look. It is told if it lasts. Connections that are open go on as long as their authority is trusted.
+//! Files are compared by content, so replaced symlinks are detected. Unusable files (half-written
+//! pair, another agent's certificate, wrong CA) leave the current ones in use, are retried on every
+//! poll, and are reported if the error persists. Open connections continue while their CA is
+//! trusted.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Opens the secrets of checks and resources before they are used: state and views have them sealed.
+//! Decrypts the secrets of checks and resources before use. State and views hold them sealed.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,12 +1,12 @@
-//! Looks for alterations of this agent's audit store, and has the group record each one.
+//! Scrubs the local audit store for tampering, and records each finding in the group.
 //!
 //! ```text
 //! opening the store ─┐                      ┌─▶ Attest ─▶ record `audit.altered`
 //! the daily scrub ───┴─▶ alterations on disk┴─▶ for a day: alert, metric, `doctor`
 //! ```
 //!
-//! An alteration waits on disk until the group has recorded it, also over restarts. One that stays
-//! is found again by each scrub, and told again once its day is over.
+//! A finding stays on disk, across restarts, until the group has recorded it. Persistent damage is
+//! found by every scrub and reported again after a day.
 //!
 //! The same task compacts the store after prunings.
 

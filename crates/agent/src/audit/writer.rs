@@ -1,21 +1,20 @@
-//! Between `apply` and the audit store: records are handed over in order, and nobody who applies ever waits.
+//! Writes audit records from `apply` to the store, in order, without ever blocking `apply`.
 //!
 //! ```text
-//! apply ─▶ buffer ─▶ store            buffer full: passed over, and fetched from a peer once there is room
-//!                      │ no room: everything waits here ─▶ mended, with a growing pause ─▶ goes on
-//!                      └ failed:  nothing is carried any more, until a restart
+//! apply ─▶ buffer ─▶ store            buffer full: skipped, fetched from a peer later
+//!                      │ no space: records wait ─▶ repair, with backoff ─▶ resume
+//!                      └ failed:  writing stops until a restart
 //! ```
 //!
-//! While the store is halted or the buffer fills, mutations are refused; observations still come. What was passed over
-//! is a hole of the chain, so no record is lost: peers hold it, or the log, which is kept until then, derives it again
-//! after a restart. DNS knows nothing of all this.
+//! While the store is halted or the buffer fills, mutations are rejected but observations continue.
+//! Skipped records leave a gap but are not lost: peers hold them, or the Raft log, retained until
+//! then, regenerates them after a restart. DNS is unaffected.
 //!
-//! A halted store drops what it has not synced, and all agents may halt at once. So the bridge keeps what it handed over
-//! until that is durable, and hands it over again after a mend.
+//! A halted store drops unsynced records, and all agents may halt at once. The writer therefore
+//! keeps records until they are durable, and resubmits them after a repair.
 //!
-//! Nothing waits for the store, so records wait for each other: what arrives within [`LINGER`] shares one sync, which
-//! leaves the disk to the log, for which everybody waits. While records never stop, the time grows to
-//! [`LONGEST_LINGER`].
+//! Records that arrive within [`LINGER`] share one sync, which leaves the disk free for the Raft
+//! log. Under sustained load the delay grows to [`LONGEST_LINGER`].
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -27,7 +27,7 @@ const ON_THE_WAY: Duration = Duration::from_secs(2);
 /// Bytes of audit records that are in memory at once.
 const PAGE_BYTES: usize = 1 << 20;
 
-/// Why no backup was taken.
+/// Why a backup could not be created.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CreateBackupError {
     /// The agent has applied nothing.

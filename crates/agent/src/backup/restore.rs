@@ -37,7 +37,7 @@ const FILLED: &str = "restore-";
 /// The time in which a closed audit store has to let go of its files.
 const CLOSING: Duration = Duration::from_secs(30);
 
-/// Stages and orders restores on this agent. Clones share the turn.
+/// Stages and requests restores on this agent. Clones share one lock.
 #[derive(Clone)]
 pub(crate) struct BackupRestorer {
     group: Group,

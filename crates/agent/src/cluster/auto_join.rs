@@ -1,4 +1,4 @@
-//! The leader lets in the agents whose tokens were claimed, as soon as they run.
+//! The leader's task that adds agents with a claimed join token once they are running.
 //!
 //! It adds each as a learner, gives it a vote if its token says so, and ends the token. All that is
 //! left to do follows from the state, so the next leader goes on. The rules for members judge each

@@ -1,11 +1,11 @@
-//! A leader hands over to a voter in a better place.
+//! Transfers leadership to a voter in a better location.
 //!
-//! From the best place to the worst: any region, a witness, an evacuated region, a region that doubts
-//! itself. An agent doubts itself if none of its anchors answers, or if it has no way to most of its
-//! targets. A region does if most of its agents that answer do.
+//! From the best place to the worst: any region, a witness, an evacuated region, a region that
+//! doubts itself. An agent doubts itself if none of its anchors answers, or if it has no way to
+//! most of its targets. A region does if most of its agents that answer do.
 //!
-//! Only a strictly better place counts, so the leader stays if all are equally bad. The heir must have
-//! the whole log and a working audit store. If leadership keeps coming back, each pause is twice as long.
+//! Only a strictly better location counts. The successor must have the full log and a working audit
+//! store. If leadership keeps returning, the delay doubles each time.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -41,7 +41,7 @@ enum PlacementRank {
     Doubting,
 }
 
-/// What a member has said of itself.
+/// A member's self-reported status.
 #[derive(Debug, Clone, Copy)]
 struct MemberReport {
     id: AgentId,

@@ -1,18 +1,17 @@
-//! A leader whose audit store is in trouble refuses every change, so it hands leadership to a voter whose store is not.
-//! So does one that nobody can connect to: it keeps its quorum over the connections that it opens itself, hears no
-//! opinions, and could decide nothing. Reports that arrive and wait for a busy log are no such case: the next leader would
-//! be as busy, and its warm-up would begin anew.
+//! Steps down a leader whose audit store is unhealthy (it would reject every change), or that
+//! accepts no connections (it keeps its quorum over outbound ones but receives no reports). A busy
+//! log is no reason: the next leader would be as busy, and would restart the warm-up.
 //!
 //! ```text
 //! well ──store halted, or behind for long; unheard──▶ ailing ──store writable──▶ well
-//!        ailing, leads:    asks the voters how they stand, hands over to one that is well, with a growing pause;
-//!                          where the leader before led for short, not before the warm-up of this term is over
+//!        ailing, leads:    polls the voters, transfers to a healthy one, with backoff;
+//!                          after a short previous term, waits for this term's warm-up
 //!        ailing, follows:  does not stand for election, unless nobody leads for long
 //! ```
 //!
-//! Leadership matters more than audit: where no voter is well, the leader stays, and decides failovers as ever. An
-//! ailing member may hold entries that the others need, so it stands all the same where nobody else is elected. And
-//! where stores ail in turn, every other leader at least is past its warm-up, during which nothing moves by itself.
+//! Leadership outranks auditing: with no healthy voter, the leader stays and decides failovers. An
+//! unhealthy member may hold needed entries, so it still campaigns if nobody else wins. If stores
+//! fail in turn, at least every second leader completes the warm-up that blocks automatic failover.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,8 +1,8 @@
-//! What an agent does for its place in a group: it records its roles and keeps its timers. While it
-//! leads, it also adds the first members that begin as learners.
+//! Records this agent's roles in a group and maintains its timers. On the leader, also adds the
+//! initial members that start as learners.
 //!
-//! All that is left to do follows from the configuration and the view, so each step is repeated until
-//! the view shows it.
+//! Pending work is derived from the configuration and the view, so each step is retried until the
+//! view reflects it.
 
 use std::time::Duration;
 

@@ -1,12 +1,12 @@
-//! Replicas hold their audit chains against each other, and fill what one of them lacks.
+//! Compares audit chains and state checksums between replicas, and fetches missing records.
 //!
-//! Equal logs give equal chains, so a record with the same sequence must have the same hash everywhere, and a state at
-//! the same log index the same [sum](crate::cluster::state_checksums). An agent that a majority of the members contradicts is the one that
-//! diverged: its group stops applying, loudly, and its DNS goes on from the last view. When the group is started again it
-//! takes over the others' state and chain. Where no majority speaks, everybody sounds the alarm and goes on.
+//! Record hashes must match at equal sequence numbers, and [checksums](super::state_checksums) at
+//! equal log indexes. An agent that a majority contradicts reports it and stops applying, while DNS
+//! serves the last view. On restart it adopts its peers' state and chain. Without a majority, all
+//! agents raise an alarm and continue.
 //!
-//! How the others stand also says whom to ask for records, and through which log index a quorum holds them: that far
-//! the log may be forgotten, whatever becomes of this agent's own store.
+//! Peer status also shows where to fetch records, and up to which log index a quorum holds them.
+//! The log can be purged that far, whatever happens to the local store.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
-//! Whether this replica keeps up: what the others had applied a while ago is applied here by now.
+//! Measures how far this replica lags behind its peers.
 //!
-//! An index is taken from the others, and another one once this replica has reached it. So a replica that is busy is
-//! never behind for long, however far ahead the others are meanwhile, and one that stands still is.
+//! It samples the peers' applied index, and samples again on reaching it. A busy replica therefore
+//! never lags for long, however far its peers advance, while a stalled one does.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

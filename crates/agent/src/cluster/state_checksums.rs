@@ -1,7 +1,7 @@
-//! The sums of this replica's state, at log indexes that every replica sums up, to hold against those of the others.
+//! State checksums at common log indexes, for comparison between replicas.
 //!
-//! The state machine marks the state after the first entry of every 20 seconds of the group's time, so replicas mark
-//! the same ones without a word. The last few sums are kept, for others are not always as far.
+//! The state machine marks the first entry in every 20 seconds of group time, so replicas pick the
+//! same indexes without coordination. The last few checksums are kept for lagging peers.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};
@@ -16,7 +16,7 @@ const KEPT: usize = 12;
 /// So many changes are counted at a time, before others get the thread: about a millisecond.
 const AT_A_TIME: usize = 100;
 
-/// The newest sums, the newest at the end.
+/// Recent checksums, oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct StateChecksums(Mutex<VecDeque<StateSum>>);
 

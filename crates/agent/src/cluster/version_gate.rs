@@ -1,13 +1,12 @@
-//! The version gate: which rules the members know, and when the group begins to decide by newer ones.
+//! The version gate: raises the group's logic version once all members support it.
 //!
 //! ```text
-//! members tell what they know ─▶ outlook: what is next, who holds it back, when it is due ─▶ the leader raises it
+//! members report versions ─▶ next version, blockers, due time ─▶ the leader raises it
 //! ```
 //!
-//! Every member must know a version before it comes into force, so a silent member holds it back as well. It is due once
-//! all members have known it for the group's `upgrade_after`, in which an upgrade can be taken back; time is the group's, which no
-//! single clock decides. Where all members knew it before the group's first audit record, there is nothing to go back to, so a new
-//! cluster begins with the newest.
+//! A silent member also blocks the upgrade. A version is due once all members have supported it for
+//! `upgrade_after` (the rollback window), in group time. If all supported it before the first audit
+//! record there is nothing to roll back to, so a new cluster starts at the newest version.
 //!
 //! A region's group takes the version of the global one, which all its members know.
 

@@ -1,6 +1,6 @@
-//! A cut network for agents that share one process and have no right to change the real one, as those of the demo.
+//! A simulated network partition for unprivileged agents in one process, as in the demo.
 //!
-//! Messages and probes to an address behind the barrier get no answer, as in a black hole. No file or flag sets one.
+//! Messages and probes to a partitioned address are dropped. No file or flag enables this.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! The real ends of the seams: wall time and randomness of the operating system.
+//! The operating system's wall clock and random number source.
 
 use holdfast_consensus::Group;
 pub use holdfast_host::SystemClock;

@@ -1,8 +1,8 @@
-//! Knows when this process has let go of the data directory.
+//! Detects when this process has released the data directory.
 //!
-//! The stores lock their files (redb the log, sled the audit chain) and unlock them when the last handle is dropped,
-//! which may be that of a request that is being answered. Whoever gets the same locks knows that it has happened; they
-//! are given back at once. A directory without these files has nothing to let go of.
+//! redb (Raft log) and sled (audit chain) hold file locks until their last handle drops, possibly
+//! in an in-flight request. Briefly acquiring the same locks proves that they were released. A
+//! directory without these files counts as released.
 
 use std::fs::File;
 use std::io;

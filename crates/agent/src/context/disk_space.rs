@@ -1,4 +1,4 @@
-//! How much room the disk of the data directory has: told while there is time to make more.
+//! Monitors free space in the data directory and warns before it runs out.
 
 use std::io;
 use std::path::Path;

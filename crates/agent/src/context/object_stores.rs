@@ -1,4 +1,4 @@
-//! Stores as an agent reaches them: only at addresses that its policy permits.
+//! Object store clients, restricted to the addresses that the agent's policy permits.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! A collector of OTLP that the configuration names. Its files are read anew for each request.
+//! The configured OTLP collector. Its files are reloaded for each request.
 
 use std::path::Path;
 use std::sync::Arc;

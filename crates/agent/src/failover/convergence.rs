@@ -44,7 +44,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(250);
 /// The longest pause; between them it is a tenth of what has passed, so that figures are that exact.
 const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
-/// Whoever looks at answers from outside, from every agent.
+/// Checks DNS propagation from every agent.
 #[async_trait]
 pub(crate) trait PropagationSource: Send + Sync + 'static {
     /// What the zone's name servers and the resolvers that are configured say. The parent has no part in a failover
@@ -195,7 +195,7 @@ impl FollowLimiter {
     }
 }
 
-/// One changed answer that is followed.
+/// A changed answer whose propagation is being tracked.
 struct TrackedChange {
     view: watch::Receiver<Arc<View>>,
     outside: Arc<dyn PropagationSource>,

@@ -1,13 +1,13 @@
-//! Whether this node still sees the world: its anchors, and the agents of other regions.
+//! Detects network isolation by contacting anchors and agents in other regions.
 //!
-//! The scheduler asks for a look when something begins to fail. All sentinels are then tried at once, and the first answer
-//! will do. A refused connection is an answer as well: the network carried it.
+//! The scheduler requests a check when probes start to fail. All sentinels are tried in parallel
+//! and one response suffices. A refused connection counts, since the network delivered it.
 //!
-//! Silence means a cut only where somebody would answer otherwise:
-//! - Where agents of fewer than two other regions vote, their silence may be their death, with all that fails at once. So
+//! Silence indicates isolation only if a response was expected:
+//! - With voters in fewer than two other regions, silence may mean that those regions failed, so
 //!   without anchors it proves nothing, and no failure is in doubt for it.
-//! - An anchor may be mistyped, or dead for years. So the sentinels are asked in calm as well, every [`CALM`], and whoever
-//!   runs the agent is told of anchors that are silent before it matters.
+//! - An anchor may be mistyped, or long dead, so sentinels are also checked every [`CALM`].
+//!   The operator is warned of silent anchors before it matters.
 
 use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};

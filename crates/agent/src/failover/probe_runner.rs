@@ -1,4 +1,4 @@
-//! The prober of this agent: one digest for good, and a scheduler that can be begun again.
+//! Runs this agent's probes, with one long-lived digest and a restartable scheduler.
 
 use std::sync::{Arc, Mutex, PoisonError};
 

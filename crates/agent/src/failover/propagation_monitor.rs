@@ -1,14 +1,14 @@
-//! Looks from outside at what is decided here: every agent asks name servers, resolvers and the parent zone.
+//! Checks DNS propagation: every agent queries name servers, resolvers and the parent zone.
 //!
 //! ```text
-//! API of one agent ─▶ Observatory ─┬─▶ its own sockets ─▶ name servers, resolvers, the parent's servers
+//! API of one agent ─▶ this module ─┬─▶ its own sockets ─▶ name servers, resolvers, parent servers
 //!                                  └═ Lookup ═▶ every other agent, which does the same
 //! ```
 //!
-//! It is asked by people, and after failovers by the leader, who leaves the parent alone; by nothing that decides or
-//! answers. What is under way is bounded ([`AT_ONCE`], [`MAX_TARGETS`], [`LOOKS_AT_ONCE`], and for the parent in
-//! [`parent`]); a question to a peer has one deadline, and a peer that is late is named as silent. Addresses that the
-//! probe policy denies are not asked, unless the configuration names them.
+//! Used by operators and, after failovers, by the leader (which skips the parent); never by
+//! failover or DNS. See [`AT_ONCE`], [`MAX_TARGETS`], [`LOOKS_AT_ONCE`] and [`delegation`] for
+//! limits. A peer that misses its deadline is reported as silent. Addresses that the probe policy
+//! denies are queried only if configured explicitly.
 
 mod delegation;
 

@@ -1,7 +1,7 @@
-//! The bound on staleness: after `dns.stale_after` without a quorum, answers say that they are stale.
+//! Marks DNS answers as stale after `dns.stale_after` without a quorum.
 //!
-//! They are given all the same. An agent that starts does not know how old its state is, so its
-//! answers are stale until it has heard a quorum.
+//! Stale answers are still served. A starting agent does not know the age of its state, so its
+//! answers are stale until it reaches a quorum.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Leases of exclusive services: renews this agent's own, and ends the withdrawals that wait for it.
+//! Writer leases for exclusive services: renews the local lease and completes pending withdrawals.
 //!
 //! ```text
 //! lease:       note the clock ─▶ read index ─▶ DNS answers exclusive names for one more lease
@@ -6,7 +6,7 @@
 //!                                     └─ a lease has passed, and this agent leads ─▶ ExpireLeases
 //! ```
 //!
-//! A group without exclusive services sends nothing. `LeaseWatch` in the core says what is due.
+//! A group without exclusive services sends nothing. `LeaseWatch` determines what is due.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Status pages: keeps the files of each declared page where the public reads them.
+//! Publishes the files of each declared status page.
 //!
 //! ```text
 //!                                            ┌▶ node.pages_dir/NAME/…   every agent with this key
@@ -6,7 +6,7 @@
 //!                                            └▶ signed webhook          the leader
 //! ```
 //!
-//! A page says from when it is. So without a quorum, the files stay as they are, and the page says that it is old.
+//! Pages are timestamped. Without a quorum the files stay unchanged and show that they are stale.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -54,7 +54,7 @@ pub(crate) fn begin(
     agent.tasks.supervise("pages", move || pages.clone().run(token.clone()));
 }
 
-/// The task that keeps the pages.
+/// The task that publishes status pages.
 #[derive(Clone)]
 struct StatusPagePublisher {
     group: Group,

@@ -1,4 +1,4 @@
-//! The task that has a region group follow the global group's rights, routes and settings.
+//! Syncs permissions, routes and settings from the global group to a region group.
 //!
 //! Every agent of the region runs it, because the leader may be the one that hears the global group
 //! last. The others wait a little, so that one proposal is usually enough. A late one changes

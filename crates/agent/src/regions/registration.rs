@@ -1,4 +1,4 @@
-//! What an agent remembers of its region's group, in the file `raft/region`.
+//! This agent's registration in its region group, stored in `raft/region`.
 //!
 //! The file lies beside the global log, and outside the region's folder. So it still says that the
 //! group has run here when that folder is lost.

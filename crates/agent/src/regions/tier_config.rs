@@ -1,4 +1,4 @@
-//! The configuration of a region tier, which follows from the agent's own and from the register.
+//! Derives the region tier's configuration from the agent's configuration and the region registry.
 
 use holdfast_backup::store::{REGION_FOLDER, StoreConfig};
 use holdfast_consensus::{Founding, Timings};

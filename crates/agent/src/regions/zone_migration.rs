@@ -1,7 +1,7 @@
-//! Carries zones between the global group and a region's, while this agent leads the region's.
+//! Migrates zones between the global group and a region group. Runs on the region's leader.
 //!
-//! [`holdfast_state::regions::zone_migration`] derives each step from the two views, which hold only committed
-//! entries. So this task remembers nothing, and the next leader goes on where it has stopped.
+//! [`holdfast_state::regions::zone_migration`] derives each step from the two views, which hold
+//! only committed entries. So this task is stateless, and the next leader resumes the migration.
 
 use std::time::Duration;
 

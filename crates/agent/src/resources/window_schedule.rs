@@ -1,7 +1,6 @@
-//! Windows: the leader writes into the log when declared windows and freezes take place.
+//! The leader's task that records the schedule of maintenance windows and freezes in the log.
 //!
-//! Each agent could expand them, but not every release has the same rules of time zones. So the plan
-//! in the log counts for all.
+//! Time zone rules differ between releases, so all agents use the logged schedule.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
-//! The life of an agent under a DNS server that outlives it: group, audit, peers, API and tasks, from the data directory
-//! to a good end, and once more where another agent asked for its place and did not take it.
+//! The agent's lifecycle: starts and stops the group, audit log, peers, API and tasks, and restarts
+//! them after a failed handover. The DNS server outlives them all.
 //!
 //! ```text
 //!            ┌─────────────────────────────────────────────────────────┐
@@ -8,14 +8,13 @@
 //!            └─ told to stop ▶ stop ▶ end
 //! ```
 //!
-//! A full disk, an expired certificate, an address or a file that is not there yet, a group that ended: all may pass. So
-//! an agent that has lived before tries again, with growing pauses, and DNS [follows the others](Onlooker) meanwhile. One
-//! that never lived ends with what is wrong, for whoever has just started it. One whose log cannot be read waits ever
-//! longer, as its API says meanwhile what people have to do.
+//! A full disk, expired certificate, missing address or file, or stopped group may be temporary. An
+//! agent that has run before retries with backoff while DNS follows its peers; a new one exits with
+//! the error. With an unreadable log, backoff keeps growing and the API explains the fix.
 //!
-//! Each run has the [region tier](region) inside it, which starts after the rest and stops before it.
+//! Each run includes the [region tier](region_host), which starts last and stops first.
 //!
-//! Invariant: while this runs or has not been told that its place was taken, nobody else opens the data directory.
+//! Invariant: no other process opens the data directory until this ends or learns of its takeover.
 
 pub(crate) mod listeners;
 mod region_host;

@@ -1,8 +1,8 @@
-//! DNS of an agent that does not run, as the address of a listener is taken, a file is missing or a disk has no room: it
-//! follows what the others decide. Without that it would answer dead endpoints for as long as the trouble lasts.
+//! Keeps DNS following the peers while the agent cannot run (address in use, missing file, full
+//! disk). Otherwise DNS would serve dead endpoints until the fault is fixed.
 //!
-//! It takes part in nothing and writes nothing but revocations and the mark of a removal. An agent whose certificate has ended follows nobody,
-//! as the others refuse it.
+//! It does not participate in the group, and writes only revocations and the removal marker. An
+//! agent with an expired certificate cannot follow, because peers reject it.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! Takes what arrives from other agents, and hands it to the part that it is for.
+//! Routes incoming peer messages to their components.
 //!
-//! What is about observing goes to the leader's side or the prober, and what is Raft's to the group, which checks for
-//! itself whom it hears. Every other part hears members only, and messages that are for this agent.
+//! Probe messages go to the report receiver or the prober, and Raft messages to the group, which
+//! checks senders itself. Other components get only members' messages addressed to this agent.
 
 use std::sync::{Arc, OnceLock};
 

@@ -1,5 +1,5 @@
-//! A whole agent on real sockets and disks: DNS first and last, and everything else ([`Supervisor`]) between. Takes the place
-//! of a running agent where told to.
+//! Runs the agent process on real sockets and disks. DNS starts before the [`Supervisor`] and stops
+//! after it. Takes over from a running agent on request.
 
 use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;

@@ -1,7 +1,7 @@
-//! The inside of an agent: group, audit, prober, reporter and the leader's duties, with the world passed in.
+//! A running agent: Raft group, audit log, prober, reporter and leader tasks, with injected I/O.
 //!
-//! No socket is opened here and no file outside the given storage: the same code runs in production and in the
-//! simulation. The order of starting is the order of depending; stopping goes the other way round.
+//! Opens no sockets and no files outside the given storage, so production and simulation run the
+//! same code. Components start in dependency order and stop in reverse.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

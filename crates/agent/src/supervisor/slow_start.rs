@@ -1,6 +1,6 @@
-//! An agent that takes long to start, such as under load or on a disk that hangs: DNS follows the others until it runs.
+//! Keeps DNS following the peers during a slow start, such as under load or on a hung disk.
 //!
-//! The start may block its thread, so that it cannot look at a clock itself. Therefore this is a task of its own.
+//! Startup may block its thread, so the timer runs in a separate task.
 
 use std::time::Duration;
 
@@ -52,7 +52,7 @@ impl DnsFallback {
     }
 }
 
-/// A start under way.
+/// Times a startup in progress.
 pub(crate) struct SlowStartTimer {
     under_way: DropGuard,
     watch: JoinHandle<()>,

@@ -1,7 +1,7 @@
-//! Calls from outside (`listen.calls`), with the certificate and the secrets that they need.
+//! The inbound webhook listener (`listen.calls`), with its certificate and secrets.
 //!
-//! What is wrong with these files is told, and the agent goes on. Without the certificate, it takes
-//! no calls. Without a secret, it takes none of the program that signs with it.
+//! Errors in these files are reported but not fatal. Without the certificate no requests are
+//! accepted; without a secret, none from the integration that signs with it.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::telemetry::node_status::AgentFacts;
 /// New certificate files are seen after this time at most.
 const LOOK_EVERY: Duration = Duration::from_secs(10);
 
-/// The listener for calls, if there is one.
+/// The webhook listener, if any.
 pub(crate) struct WebhookListener {
     listener: Option<TcpListener>,
     config: CallsConfig,

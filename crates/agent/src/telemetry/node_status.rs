@@ -1,4 +1,4 @@
-//! What this node knows of itself: for `/readyz`, `cluster status` and `doctor`.
+//! Local node status for `/readyz`, `cluster status` and `doctor`.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

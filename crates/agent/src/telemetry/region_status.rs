@@ -1,4 +1,4 @@
-//! How the region tier stands, for `/readyz`, `/metrics` and the status of the global tier.
+//! Region tier status, for `/readyz`, `/metrics` and the status of the global tier.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,4 +1,4 @@
-//! Troubles that the state cannot know: each agent finds its own and reports them to the group.
+//! Self-checks: each agent detects local faults and reports them to the group.
 //!
 //! ```text
 //! certificate, clock, audit store, disk ─▶ Health ─▶ ReportConditions ─▶ alerts
@@ -6,9 +6,9 @@
 //!                  └── the group's time tells the clock's ─┘
 //! ```
 //!
-//! A report names everything that holds, so a repetition repairs a lost one. An agent reports after
-//! its start, after each change, and at least every [`REPEAT_EVERY`]. The first report after a
-//! start ends no alert, because some troubles take a while to show.
+//! A report names all active faults, so a repetition repairs a lost one. An agent reports after its
+//! start, after each change, and at least every [`REPEAT_EVERY`]. The first report after a start
+//! ends no alert, because some faults take a while to show.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -72,10 +72,10 @@ struct Health {
     region_lost: bool,
 }
 
-/// Looks for everything but the clock, which only a report can tell.
+/// Samples local health, except for clock skew, which only a report reveals.
 type HealthSampler = dyn Fn() -> Health + Send + Sync;
 
-/// The task that reports this agent's troubles.
+/// The task that reports this agent's local faults.
 #[derive(Clone)]
 struct SelfChecks {
     agent: AgentId,

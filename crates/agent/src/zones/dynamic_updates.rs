@@ -1,7 +1,7 @@
-//! The way of dynamic updates from DNS into the group: proposed like any change, by whichever agent was asked.
+//! Proposes dynamic DNS updates to the group, from whichever agent received them.
 //!
-//! A proposal carries the number that DNS made of the message's signature, so a retransmission is done once. The reply
-//! waits until this agent itself answers with the change, so that a client sees what it did where it did it.
+//! The request ID derives from the message's signature, so a retransmission is applied once. The
+//! reply waits until this agent serves the change, so a client reads its own writes.
 
 use std::time::Duration;
 

@@ -1,19 +1,19 @@
-//! Copies zones from their primaries while this agent leads, and has what they give agreed on.
+//! The leader's task that transfers secondary zones from their primaries and replicates them.
 //!
 //! ```text
-//! view: zones with primaries ─▶ RefreshQueue ── due ─▶ attempt: each primary in turn ─▶ RecordZoneCopy
-//!       refresh, retry (SOA) ───▶ │                       └─ none for longer than expire ─▶ RecordZoneSource
+//! view: zones with primaries ─▶ RefreshQueue ── due ─▶ try each primary ─▶ RecordZoneCopy
+//!       refresh, retry (SOA) ───▶ │                       └─ expired ─▶ RecordZoneSource
 //!       NOTIFY, here or told ────▶ │
 //! ```
 //!
-//! Only the leader asks, so nothing is fetched or proposed twice; another agent passes a primary's notice on. What a
-//! leader fetched and could not propose any more is refused by its term, and the next one begins with every zone.
-//! Times have up to a tenth of jitter, and one zone is asked for at most once in [`SHORTEST`].
+//! Only the leader transfers, so nothing is fetched or proposed twice; followers forward NOTIFY. A
+//! former leader's proposal is rejected by term, and a new leader refreshes every zone. Timers have
+//! up to 10% jitter, and a zone is requested at most once per [`SHORTEST`].
 //!
-//! Nothing is decided here: whether a copy is possible and newer is `apply`'s to say. What it would refuse in any case is
-//! not proposed, and what was refused is not fetched again at once.
+//! `apply` decides whether a copy is valid and newer. A copy that it would certainly reject is not
+//! proposed, and a rejected one is not fetched again immediately.
 //!
-//! Invariant: a zone's problem names what its copy lacks before the copy is taken, so that whoever leads next knows.
+//! Invariant: a copy's omissions are recorded before it is accepted, so the next leader knows them.
 
 mod queue;
 mod refresh;

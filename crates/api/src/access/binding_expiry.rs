@@ -1,4 +1,4 @@
-//! Bindings that end at a time, also while a stream is silent, or no leader deletes them.
+//! Expires role bindings on time, even on an idle stream or with no leader to delete them.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -39,7 +39,7 @@ const MORE: &str = "more";
 /// How long the group may take to record something.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// What was recorded lately: by caller, each thing with its time.
+/// Recent attestations and their times, by caller.
 #[derive(Debug)]
 struct RecentAttestations {
     quiet: Duration,

@@ -1,6 +1,6 @@
-//! Threads that read the audit chain for clients, and do nothing else: what probes, votes and answers never waits for them.
+//! Dedicated threads for audit reads, so that probes, Raft and DNS never wait for them.
 //!
-//! A reader is busy for one page at a time, whether or not anybody takes what it read.
+//! A thread is occupied for one page at a time, whether or not the client consumes it.
 
 use holdfast_audit::AuditLog;
 use tokio::runtime::{Builder, Runtime};

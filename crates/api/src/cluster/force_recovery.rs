@@ -1,6 +1,6 @@
-//! Recovery by force, as a person orders it of the node that answers.
+//! Forced recovery of the contacted node, at an operator's request.
 //!
-//! The cluster's name has to be given in full: whoever is connected to another cluster than they think is stopped here.
+//! The full cluster name is required, to guard against recovering the wrong cluster.
 
 use holdfast_consensus::{RecoverError, RecoveryOrder};
 use holdfast_wire::convert::request_id;

@@ -1,8 +1,8 @@
-//! The desk at which machines without a certificate redeem join tokens.
+//! Redeems join tokens for machines that have no certificate yet.
 //!
 //! The log decides which machine came first, so a token works once whichever agents are asked. An
-//! unknown token never reaches the log. All unknown ones share one rate, and each open token has its
-//! own, so guesses keep no invited machine out.
+//! unknown token never reaches the log. All unknown ones share one rate, and each open token has
+//! its own, so guesses keep no invited machine out.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! What the API asks of the node for itself alone, with or without a quorum: to follow a signed
-//! order, and to keep audit events until the group can record them.
+//! The node-local interface for applying signed offline overrides and spooling audit events until
+//! the group can record them. Works without a quorum.
 
 use std::time::Duration;
 

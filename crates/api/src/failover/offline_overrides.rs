@@ -1,4 +1,4 @@
-//! OfflineService: orders that this node follows without a quorum, and what it holds for itself.
+//! `OfflineService`: overrides that this node applies without a quorum, and its local state.
 
 use holdfast_failover::overrides::with_ticket;
 use holdfast_state::analysis::explain::Reason;

@@ -1,10 +1,10 @@
-//! Changes of services, remembered for a while, so that a watcher who comes back hears what it missed.
+//! Recent service changes, kept so that a reconnecting watcher can catch up.
 //!
-//! Made by comparing each view with the one before. A change carries the index of the view that brought it, so what a
-//! watcher has heard up to an index on one node it need not hear again on another. Views skip indexes and nodes skip
-//! different ones: a change may therefore be told twice, never not at all.
+//! Changes come from diffing consecutive views and carry the view's index, so a watcher can resume
+//! on another node. Nodes skip different indexes, so a change may be delivered twice but is never
+//! missed.
 //!
-//! The memory is bounded; who comes back after more than that begins anew.
+//! The history is bounded. A watcher that falls further behind starts over.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
-//! AuthorizationService: the endpoint's side of an exclusive service.
+//! `AuthorizationService`: writer leases for the endpoints of an exclusive service.
 //!
-//! A lease is a read that a quorum confirms after the request has arrived. A withdrawal is therefore either in the answer, or
-//! it is committed after the client sent its request, from which the client counts. A watch only tells clients to ask at once.
+//! A lease is a quorum read made after the request arrives. A withdrawal is thus in the response,
+//! or commits after the send time, from which the client counts. A watch only prompts a request.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! What clients ask about the Alertmanager that they think to speak with.
+//! The status endpoints of the Alertmanager-compatible API.
 
 use std::sync::Arc;
 

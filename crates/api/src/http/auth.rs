@@ -1,4 +1,4 @@
-//! Who calls: tokens, of which the agent knows only the digests.
+//! Authenticates HTTP callers by token. The agent knows only the token digests.
 
 use axum::http::HeaderMap;
 use axum::http::header::AUTHORIZATION;

@@ -1,4 +1,4 @@
-//! The time for which a connection may stay open, whatever it sends in small pieces.
+//! The deadline of an HTTP connection, which protects against slow clients.
 //!
 //! ```text
 //! begins ─▶ a call with a token within 15 s? ──no──▶ closed
@@ -6,7 +6,7 @@
 //!              └───────────────────┘
 //! ```
 //!
-//! Received bytes prolong nothing. So nobody without a token keeps a place for long.
+//! Incoming bytes do not extend it, so an unauthenticated client cannot hold a slot for long.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -24,7 +24,7 @@ const FIRST_CALL: Duration = Duration::from_secs(15);
 /// The time from one call with a token to the next.
 const NEXT_CALL: Duration = Duration::from_secs(120);
 
-/// The time until which a connection may stay.
+/// The time at which a connection is closed.
 #[derive(Debug, Clone)]
 pub(super) struct ConnectionDeadline(Arc<Mutex<Instant>>);
 

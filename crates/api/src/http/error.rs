@@ -1,4 +1,4 @@
-//! Refusals, as Alertmanager writes them: a status of HTTP, and a JSON text that says why.
+//! Errors in Alertmanager's format: an HTTP status and a JSON message.
 
 use axum::Json;
 use axum::http::StatusCode;

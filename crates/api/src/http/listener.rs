@@ -1,4 +1,4 @@
-//! The listener for calls from outside: connections within their limits, after their TLS handshake.
+//! The HTTP listener: enforces connection limits and performs the TLS handshake.
 
 use std::io;
 use std::net::SocketAddr;

@@ -1,21 +1,21 @@
-//! Calls from outside: Alertmanager's API (v2), deployments that a CI reports, calendars, and
-//! acknowledgements from PagerDuty and Slack.
+//! The HTTP API: Alertmanager v2, deployment reports from CI, calendars, and acknowledgements from
+//! PagerDuty and Slack.
 //!
 //! ```text
-//! Prometheus, amtool, Karma ══TLS══▶ door ─▶ token ─▶ rate ─▶ report    ─▶ Command::ReportAlerts
-//!                                                      ├────▶ silences  ─▶ Command::{ApplyResource, DeleteResource}
-//!                                                      └────▶ alerts, silence_list, about ◀─ View
-//! CI ══TLS══▶ door ─▶ token ─▶ rate ─▶ changes, change_events ─▶ Command::ReportChange
-//! CI ══TLS══▶ door ─▶ token ─▶ rate ─▶ gate ◀─ View
-//! calendars ══TLS══▶ door ─▶ token ─▶ rate ─▶ calendar ◀─ View
-//! PagerDuty, Slack ══TLS══▶ door ─▶ signature ─▶ acknowledge ─▶ Command::AcknowledgeAlert
+//! Prometheus, amtool, Karma ══TLS══▶ port ─▶ token ─▶ rate ─▶ post_alerts
+//!                                                      ├────▶ silences
+//!                                                      └────▶ alerts, silence_list, status ◀─ View
+//! CI ══TLS══▶ port ─▶ token ─▶ rate ─▶ changes, change_events ─▶ Command::ReportChange
+//! CI ══TLS══▶ port ─▶ token ─▶ rate ─▶ deploy_gate ◀─ View
+//! calendars ══TLS══▶ port ─▶ token ─▶ rate ─▶ calendar ◀─ View
+//! PagerDuty, Slack ══TLS══▶ port ─▶ signature ─▶ acknowledge ─▶ Command::AcknowledgeAlert
 //! ```
 //!
 //! Every agent answers reads from its own view, and changes go through the log. So callers may name
 //! one agent or all of them.
 //!
-//! Invariants: nobody without a token or a signature reads or changes anything, except for whether
-//! the agent lives. The number, size and time of requests have bounds.
+//! Invariants: everything but the liveness check requires a token or a signature. The number, size
+//! and duration of requests are bounded.
 
 mod acknowledge;
 mod alertmanager_status;

@@ -1,7 +1,7 @@
 //! Refuses receivers that would send the alerts of the cluster back to it.
 //!
-//! An agent knows only its own address for calls. If a receiver names that of another agent, the
-//! other one refuses the alerts when they arrive (`calls::report`).
+//! An agent knows only its own webhook address. If a receiver names that of another agent, the
+//! other one refuses the alerts when they arrive (`http::post_alerts`).
 
 use std::net::{IpAddr, SocketAddr};
 

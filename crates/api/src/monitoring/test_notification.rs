@@ -1,4 +1,4 @@
-//! Tests of receivers: a test notice takes the way of real ones, and the caller hears what came of it.
+//! Sends a test notification through the normal delivery path and returns the result.
 
 use holdfast_ops::alert::{Destination, OutboxChange, PendingNotification};
 use holdfast_ops::resource::{ReceiverType, ResourceKey, ResourceKind, ResourceSpec};

@@ -1,6 +1,6 @@
-//! Requests may name the number of the group that is to answer, which refuses what is for others.
+//! Rejects a request whose group number does not match the group that received it.
 //!
-//! The metadata of a request chooses its group. This field only makes sure, and 0 fits every group.
+//! Routing uses request metadata. This field is only a safeguard, and 0 matches any group.
 
 use holdfast_types::GroupId;
 use holdfast_wire::pb::v1 as pb;

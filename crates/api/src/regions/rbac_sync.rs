@@ -1,8 +1,8 @@
-//! Keeps a region group from judging a change by older rights than this agent knows.
+//! Syncs RBAC rules, so that a region group never uses older permissions than this agent knows.
 //!
-//! Reads are judged by the global view itself. Changes are judged by `apply`, in the region's log.
-//! So before a change, this agent has the region inherit whatever it lacks. A region that is cut
-//! off goes by the last global view, and waits for nothing outside.
+//! Reads are checked by the global view itself. Changes are checked by `apply`, in the region's
+//! log. So before a change, this agent has the region inherit whatever it lacks. A region that is
+//! cut off goes by the last global view, and waits for nothing outside.
 
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub struct RbacSync {
 
 impl std::fmt::Debug for RbacSync {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Heir").field("agent", &self.agent).finish_non_exhaustive()
+        f.debug_struct("RbacSync").field("agent", &self.agent).finish_non_exhaustive()
     }
 }
 

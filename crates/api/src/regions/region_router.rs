@@ -1,7 +1,7 @@
-//! Region groups that are served through the global group's port.
+//! Routes requests on the global group's port to local region groups.
 //!
-//! A guest has its own services, audit log and shares of places. The port, the gate, the rate of
-//! each client and the rights are the global group's.
+//! Each region group has its own services, audit log and concurrency limits. It shares the global
+//! group's port, authentication, rate limits and permissions.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

@@ -1,6 +1,6 @@
-//! Between the gate and the services: each request gets a place, a time to arrive and a share of memory, or is refused.
+//! Admission control: each request gets a slot, a deadline and a memory budget, or is rejected.
 //!
-//! The place is held until the last byte of the answer was taken or the client is gone; the memory until the answer begins.
+//! Memory is held until the response starts; the slot until it ends or the client disconnects.
 
 use std::pin::Pin;
 use std::sync::Arc;

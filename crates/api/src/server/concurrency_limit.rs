@@ -1,8 +1,8 @@
-//! How many requests are open at once: of one client, of all, and how many heartbeats beside them.
+//! Limits concurrent requests per client and in total, with a separate limit for heartbeats.
 //!
 //! | kind | counted while |
 //! |---|---|
-//! | heartbeats | the stream is open; nothing else takes their places |
+//! | heartbeats | the stream is open; nothing else takes their slots |
 //! | streams: watches, tails, exports, backups | the stream is open, read or not |
 //! | all other requests | they are not answered |
 //!
@@ -59,7 +59,7 @@ impl Kind {
     }
 }
 
-/// The places of a node.
+/// A node's limits on concurrent requests.
 #[derive(Debug)]
 pub(crate) struct ConcurrencyLimits {
     heartbeats: Arc<ClientShares<Client>>,

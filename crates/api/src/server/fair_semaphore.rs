@@ -1,5 +1,5 @@
-//! Turns at work of which a node does little at once. Each client waits for turns of its own before it waits for others, so
-//! that one that asks for much is in nobody's way for long.
+//! A fair semaphore for expensive work. A client acquires its own permit before a shared one, so a
+//! heavy client cannot block others for long.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::server::caller::Client;
 
-/// The turns of a node.
+/// A semaphore that shares permits fairly among clients.
 #[derive(Debug)]
 pub(crate) struct FairSemaphore {
     all: Arc<Semaphore>,
@@ -16,7 +16,7 @@ pub(crate) struct FairSemaphore {
     clients: Mutex<BTreeMap<Client, Weak<Semaphore>>>,
 }
 
-/// A turn, which ends when it is dropped.
+/// A permit, released on drop.
 #[derive(Debug)]
 pub(crate) struct FairPermit {
     _own: OwnedSemaphorePermit,

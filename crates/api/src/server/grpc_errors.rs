@@ -1,7 +1,7 @@
-//! Gives the refusals that the gRPC library makes by itself what all others have: a stable reason and a next step.
+//! Adds a stable reason and a suggested action to errors raised by the gRPC library.
 //!
-//! It makes them before any service sees the request, when a message is too large, cannot be decoded, or is for a
-//! method that does not exist. They are told apart by their code, and by having no details: ours always have some.
+//! These occur before any service runs: oversized or undecodable messages, and unknown methods.
+//! They are recognized by their code and lack of details, which Holdfast's errors always have.
 
 use std::task::{Context, Poll};
 

@@ -1,8 +1,7 @@
-//! How often a client may ask: one token bucket per client, in a bounded map.
+//! Rate limiting: one token bucket per client, in a bounded map.
 //!
-//! A bucket that has had time to fill up again says nothing and can be forgotten, so a full map first drops those.
-//! When even that leaves no room, clients that are not in the map share one bucket: many names do not buy one client
-//! many rates.
+//! A full map first evicts refilled buckets. If it is still full, new clients share one bucket, so
+//! using many names does not raise a client's limit.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};

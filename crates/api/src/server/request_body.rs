@@ -1,12 +1,12 @@
-//! A request on its way in: how long it may take to arrive, and how much memory it may hold until it is answered.
+//! Time and memory limits for incoming request bodies.
 //!
 //! ```text
 //! length of a message is known ─▶ room for it? ──no──▶ refused before it arrives
 //!                                   └─yes─▶ held until the next message, or the answer
 //! ```
 //!
-//! The whole length is reserved at once, so that two half-sent requests never wait for each other's memory. Heartbeats may
-//! rest between two messages, and are too small to count.
+//! The full length is reserved up front, so partial requests cannot deadlock on memory. Heartbeat
+//! streams may idle between messages, and are too small to count.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};

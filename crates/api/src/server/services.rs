@@ -1,4 +1,4 @@
-//! The services, one per file.
+//! Registers the gRPC services and provides their shared request helpers.
 
 use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_failover::status::ServiceStatus;

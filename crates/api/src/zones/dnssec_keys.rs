@@ -1,4 +1,4 @@
-//! The keys that sign zones, of RegistryService: made and sealed here, before anything leaves the node that was asked.
+//! The DNSSEC key methods of `RegistryService`. Keys are generated and sealed on this node.
 
 use std::time::Duration;
 

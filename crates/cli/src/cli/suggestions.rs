@@ -1,4 +1,4 @@
-//! The command that somebody means who writes one that does not exist.
+//! Suggests the intended command for an unknown one.
 
 use std::ffi::OsString;
 

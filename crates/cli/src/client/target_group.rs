@@ -1,4 +1,4 @@
-//! Which group a client asks, and what the agents have said of the groups.
+//! The group that a client targets, and the groups that agents have advertised.
 //!
 //! The agent finds the owner of an object, and names the region groups with every answer. So a
 //! cluster without any costs no further request, and an older agent ignores all of it.

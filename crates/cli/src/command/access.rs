@@ -1,4 +1,4 @@
-//! `holdfast access …`: who may do what, and which rights nobody uses.
+//! Commands for permissions, temporary access, certificates, secrets and quotas.
 
 pub mod ca;
 pub(crate) mod elevation;

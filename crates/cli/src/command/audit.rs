@@ -1,4 +1,4 @@
-//! `holdfast audit …`: the audit chain of the member that is asked.
+//! Commands for the contacted member's audit log: events, proofs, reports and retention.
 
 mod anchored;
 mod archived;

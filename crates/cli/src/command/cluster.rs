@@ -1,4 +1,4 @@
-//! `holdfast cluster …`: the members, how each sees itself, and changes among them.
+//! Commands for cluster membership, status, diagnostics, settings and upgrades.
 
 mod change;
 pub(crate) mod doctor;

@@ -1,4 +1,4 @@
-//! `holdfast region …`: the groups of regions, and evacuations without a declared plan.
+//! `holdfast region …`: region groups, and evacuations without a declared plan.
 
 mod groups;
 mod open_alerts;

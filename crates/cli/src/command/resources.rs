@@ -1,6 +1,6 @@
-//! `holdfast get | list | delete KIND`: declarations of every kind, the same way for each.
+//! Commands for declared resources, including the generic `holdfast get`, `list` and `delete`.
 //!
-//! Services and zones have more to show, so these lead to `holdfast service` and `holdfast zone`.
+//! For services and zones, these delegate to `holdfast service` and `holdfast zone`.
 
 pub(crate) mod apply;
 pub(crate) mod diff;

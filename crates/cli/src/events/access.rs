@@ -1,4 +1,4 @@
-//! Words for the events of requests for access, and of lockdowns.
+//! Formats access request and lockdown events.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Files that declare nothing: what `-o json` and `-o yaml` print of a declaration, files of other programs, and empty
-//! ones.
+//! Recognizes files that are not manifests: `-o json` and `-o yaml` output, other programs' files,
+//! and empty files.
 
 use holdfast_ops::resource::ResourceKind;
 use serde_json::Value;

@@ -1,4 +1,4 @@
-//! What the parsers of YAML and TOML say, in words of manifests.
+//! Rewrites YAML and TOML parser errors in manifest terms.
 
 use holdfast_host::mistakes;
 use holdfast_ops::alert::AlertRoute;

@@ -1,4 +1,4 @@
-//! The keys that belong to a place in a manifest. The parser lists them where it meets one that does not exist.
+//! The valid keys at each manifest path, which the parser lists when it finds an unknown key.
 
 const UNKNOWN: &str = "no-such-key";
 

@@ -1,5 +1,5 @@
-//! Text of users and servers as a terminal may show it: what would move the cursor, paint, turn the writing direction or
-//! begin a line of its own is written out, such as `\u{1b}`.
+//! Sanitizes untrusted text for the terminal. Cursor, color, text direction and newline controls
+//! are escaped, as in `\u{1b}`.
 
 use std::borrow::Cow;
 

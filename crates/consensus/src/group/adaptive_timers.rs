@@ -1,16 +1,16 @@
-//! Timers that follow the round trip between the members, and the offset of this member's clock.
+//! Adapts Raft timers to the round-trip time between members, and measures the local clock offset.
 //!
 //! ```text
-//! ask each member every 2 s ─▶ the shortest of its last 10 round trips ─▶ the slowest member ─▶ a step
-//!        ─a slower step─▶ a burst of 100 more, none of them faster ─▶ the file `timers` ─▶ the group starts again
+//! ask each member every 2 s ─▶ minimum of 10 round trips ─▶ the slowest member ─▶ a step
+//!        ─a slower step─▶ 100 more, none faster ─▶ the file `timers` ─▶ the group restarts
 //! ```
 //!
-//! Raft takes its timers at its start, so a change costs a restart of the group on this member. It is
-//! therefore rare, and there are four steps. Distance delays every answer, and load lets some through. So
-//! one fast answer in the burst refutes slower timers, and no answer waits for entries to be applied.
-//! Otherwise slower timers come at once, because a group whose heartbeats are answered too late keeps no
-//! leader. Faster ones come after ten minutes with twice the room, while every member answers.
-//! Voters change one after the other, while that keeps a quorum. Each member decides for itself, so this needs no quorum.
+//! Changing timers restarts the local group, so changes are rare and there are four steps. Distance
+//! delays every reply but load does not, so one fast reply in the burst vetoes slower timers;
+//! replies never wait for apply. Otherwise slower timers apply at once, since late heartbeats lose
+//! the leader. Faster ones need ten minutes with twice the margin and all members responding.
+//! Voters switch one at a time while that keeps a quorum. Each member decides locally, so no quorum
+//! is required.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};

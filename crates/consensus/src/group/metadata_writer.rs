@@ -1,7 +1,7 @@
-//! Keeps on disk, beside the log, what a member must know after a restart: the promises of the members, their addresses,
-//! and room for the log.
+//! Persists the metadata needed after a restart: member promises, member addresses and the disk
+//! reserve.
 //!
-//! It is a task of its own, because a disk may hang, and the status of the group must be told all the same.
+//! It is a separate task, so that a hung disk cannot block group status.
 
 use std::sync::Arc;
 use std::time::Duration;

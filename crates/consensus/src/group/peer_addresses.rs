@@ -1,14 +1,14 @@
-//! Where a member is that was started at another address: it says so itself, and whoever hears it looks first.
+//! Address changes: a member announces its new address, and its peers verify it.
 //!
 //! ```text
 //! the member, while no leader is heard ──"I listen at B"──▶ every other member
-//! each of them: does it answer at A, where it was? ─▶ does it answer at B? ─▶ it is reached at B at once
-//!                                                                         └▶ the leader looks as well, and records B
+//! each of them: does it answer at A, where it was? ─▶ does it answer at B? ─▶ use B
+//!                                                                         └▶ leader checks, logs B
 //! ```
 //!
-//! Only a member's own word is heard, and only its own answer at B counts. A member that still answers at A stays there: where
-//! that is another process, one of the two runs on a copy of the data directory, and the one that asks makes way before it
-//! takes part in anything. So a copy that is started by mistake never takes the place of a member that is reached.
+//! Only the member's own announcement and its own reply at B count. If it still responds at A, A is
+//! kept: the announcer runs on a copied data directory and stops before it participates. A copy
+//! started by mistake therefore never replaces a reachable member.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! Brings the present state to a member whose [copy](super::relay) is far behind.
+//! Sends a fresh snapshot to a member whose [relayed copy](super::relay) is far behind.
 //!
 //! ```text
-//! first part is asked for ─▶ state, encoded as a snapshot's file ─▶ further parts, for any member ─▶ dropped
+//! first request ─▶ state, encoded as a snapshot ─▶ further parts, for any member ─▶ dropped
 //! ```
 //!
 //! The stored snapshot would not do: the entries after it take as long as the member's own start.

@@ -1,18 +1,18 @@
-//! Former members that still run are told that they are none any more.
+//! Notifies removed members that are still running.
 //!
 //! ```text
-//! members with a quorum ──every 2 s──▶ former members: the group stops there, and DNS answers SERVFAIL as long as it is told
+//! members with a quorum ──every 2 s──▶ removed members: the group stops, DNS answers SERVFAIL
 //! ```
 //!
-//! A member that was removed, or left behind by a recovery by force, may never see the entry that says so. Two of those
-//! could elect a leader among themselves, and each would answer what was true when it was last heard. Every member tells
-//! them, since the survivor of a recovery may be gone. Numbers are never used again, so what is told stays true.
+//! A member dropped by removal or forced recovery may never see that entry. Two of them could elect
+//! a leader and serve outdated answers. Every member sends the notice, since a recovery's survivor
+//! may be gone. Member IDs are never reused, so a notice stays valid.
 //!
-//! Who is told may have moved, or may be known to nobody, as whoever joined the earlier of two recoveries. So a member
-//! without a quorum asks all others that it knows whether it is a member still.
+//! A removed member may have moved or be unknown (if it joined the earlier of two recoveries), so a
+//! member without a quorum also asks its known peers whether it is still a member.
 //!
-//! SERVFAIL sends resolvers on to name servers that know better. Where nobody tells it any more, perhaps nobody else is
-//! there to answer, and what was last known is answered again.
+//! SERVFAIL sends resolvers to other name servers. If notices stop, no other server may be left, so
+//! the last known answers are served again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

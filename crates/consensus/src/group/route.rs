@@ -48,7 +48,7 @@ pub(crate) enum LeaderReply {
     Index(u64),
 }
 
-/// The reason why a request was given up, with its attempts.
+/// Why a request was abandoned, with its attempts.
 #[derive(Debug)]
 pub(crate) struct AbandonedRequest {
     pub(crate) kind: FailureKind,

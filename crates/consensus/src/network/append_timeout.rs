@@ -1,12 +1,11 @@
-//! How long a peer may take with entries before they are sent again.
+//! The timeout after which log entries are resent to a peer.
 //!
-//! A message that is lost must not hold replication up for as long as the slowest disk takes. So the first try gets a
-//! quarter of that, which is twice what this member's own disk takes, and each further one as long as all before it
-//! together. A peer that is slow gets twice the time that it took with the entries before, so that it does not receive
-//! everything twice.
+//! A lost message must not stall replication for the slowest disk's latency. The first attempt gets
+//! a quarter of that (twice the local disk's), and each retry the sum of all earlier attempts. A
+//! slow peer gets twice its previous latency, so that it does not receive everything twice.
 //!
-//! Of a peer that answers nothing else either nobody knows how slow it is: after a cut it must not wait. Any answer counts,
-//! since a far or busy peer misses every heartbeat.
+//! An unresponsive peer's speed is unknown, and it must not be kept waiting after a partition. Any
+//! reply counts, since a distant or busy peer misses every heartbeat.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Work that takes long, such as on a zone of 100,000 records, beside the other tasks of its thread: heartbeats of Raft may be
-//! among them, and a leader that is late with those loses its place.
+//! Runs long work, such as on a zone of 100,000 records, without blocking the thread's other tasks.
+//! These may include Raft heartbeats, and late heartbeats cost a leader its leadership.
 
 use std::panic::resume_unwind;
 use std::thread;

@@ -1,4 +1,4 @@
-//! Makes a part of a view that may be missing: a bug there is no reason to go on with an old view.
+//! Catches panics while building optional parts of a view, so that a bug cannot block publication.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 

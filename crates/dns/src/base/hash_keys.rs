@@ -1,4 +1,4 @@
-//! Keys for hashes of what clients and operators name: drawn at random, so that nobody outside can tell a hash.
+//! Random keys for hashing untrusted input, so that hashes are unpredictable.
 
 use std::sync::LazyLock;
 

@@ -70,7 +70,7 @@ pub(crate) struct SigningRequest {
     pub(crate) now: Timestamp,
 }
 
-/// Signs replies. Each thread that answers has its own completer, and so has the presigner.
+/// Signs replies. Each serving thread has its own, as does the presigner.
 #[derive(Debug)]
 pub(crate) struct ResponseSigner {
     parsed: Parsed,

@@ -1,11 +1,11 @@
-//! Answers plain questions from the compiled table, without allocation or locks.
+//! The fast path: answers simple queries from the compiled table, without allocation or locks.
 //!
-//! Plain answers hold addresses, texts or other data without names. Plain are also answers without
-//! data, and those for a missing name, a closed service, or a name in no zone. The handler answers
-//! everything else on the same thread. That is data with names, aliases, wildcards, delegations,
-//! the apex's own records, transfers, CHAOS and `_holdfast`.
+//! It covers addresses, texts or other data without names. It also covers answers without data, and
+//! those for a missing name, a closed service, or a name in no zone. The handler answers everything
+//! else on the same thread. That is data with names, aliases, wildcards, delegations, the apex's
+//! own records, transfers, CHAOS and `_holdfast`.
 //!
-//! Invariant: each reply equals the handler's at the same turn, byte for byte.
+//! Invariant: each reply equals the handler's at the same rotation, byte for byte.
 
 use std::time::Duration;
 

@@ -1,15 +1,15 @@
-//! Brings what the questions of a batch ask for into the processor's cache, before the first of them is answered.
+//! Prefetches the data for a batch of queries into the CPU cache.
 //!
 //! ```text
 //! batch ─▶ hashes of the names ─┬▶ their slots ─▶ their entries ─▶ their records
 //!                               └▶ the buckets that limit answers to them
-//!            each arrow is one loop: its misses do not depend on each other, so the processor waits for many at once
+//!            each arrow is one loop: its cache misses are independent, so they overlap
 //! ```
 //!
-//! Answered one by one, each question for one of many names waits for four lines of memory, one after the other, which
-//! takes longer than all the rest of its answer.
+//! Otherwise, with many names, each query incurs four serial cache misses, which take longer than
+//! the rest of the answer.
 //!
-//! Invariant: it decides nothing and keeps nothing. Whatever the bytes are, the answers are the same without it.
+//! Invariant: prefetching is stateless and never changes an answer, whatever the input.
 
 use std::hint::black_box;
 use std::net::SocketAddr;

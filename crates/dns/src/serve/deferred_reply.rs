@@ -1,7 +1,7 @@
-//! Replies over UDP that take a while: sent from the socket that was asked at, by a task, when they are there.
+//! Deferred UDP replies, which a task sends from the receiving socket once they are ready.
 //!
-//! The thread that serves the socket goes on at once. What is on its way is bounded by whoever makes such replies. One
-//! that the socket does not take is dropped and counted: the client asks again.
+//! The socket's thread does not wait. Producers bound the number of pending replies. A reply that
+//! cannot be sent is dropped and counted, and the client retries.
 
 use std::net::{SocketAddr, UdpSocket};
 use std::os::fd::{AsFd, BorrowedFd};

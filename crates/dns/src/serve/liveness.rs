@@ -1,11 +1,10 @@
-//! Which threads and endless tasks of the server run.
+//! Tracks the liveness of the server's threads and long-running tasks.
 //!
-//! Each begins as a part with a name and ends when what it runs on lets go of it: by returning, by a panic, or because its
-//! runtime died. Before a stop none of them ends by itself, so a part that does has failed, and the agent says so where
-//! readiness is asked for.
+//! Each is registered by name until it returns, panics or loses its runtime. An exit before
+//! shutdown is a failure, which the readiness check reports.
 //!
-//! Invariant: a part that is not running is named. Nothing is started anew here: a thread that ended left a state nobody
-//! foresaw, and an agent is replaced as a whole.
+//! Invariant: every stopped component is reported. None is restarted, because its state is unknown;
+//! the whole agent is replaced instead.
 
 use std::future::Future;
 use std::panic::AssertUnwindSafe;

@@ -1,11 +1,10 @@
-//! Waits for what seldom happens, at the cost of one load from memory at each poll.
+//! Polls a rarely ready future only after a wakeup. Other polls cost one memory load.
 //!
-//! A task polls all that it waits for whenever one of them wakes it. A connection wakes for each
-//! query, and also waits for its deadline, its dismissal and the stop. To poll those takes locks.
-//! [`PollOnWake`] gives its future a waker of its own, and polls it again only after that waker was used.
+//! A connection task wakes for each query and would also poll its deadline, eviction and shutdown
+//! futures, which takes locks. [`PollOnWake`] gives its future a separate waker, and polls it only
+//! after that waker fires.
 //!
-//! Invariant: no wake is lost. Each poll of the future has a new bell, which is rung before
-//! the task is woken.
+//! Invariant: no wakeup is lost. Each poll gets a new flag, which is set before the task wakes.
 
 use std::pin::Pin;
 use std::sync::Arc;

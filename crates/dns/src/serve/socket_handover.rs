@@ -1,11 +1,10 @@
-//! Sockets that outlive a process: what a server gives to the one that replaces it, and what that one takes.
+//! Hands listening sockets over to a replacement process.
 //!
-//! Both hold the very same sockets, so a datagram that waits, or a connection that was not yet accepted, is read by
-//! whichever looks first and never lost. What a descriptor is, its receiver reads from the descriptor itself, not from
-//! what it was told: a socket that is none of DNS's is closed unused.
+//! Both processes hold the same sockets, so no queued datagram or pending connection is lost. The
+//! receiver inspects each descriptor itself, and closes any that is not a DNS socket.
 //!
-//! Invariant: a server that was given sockets answers from nothing older than the one that gave them. How descriptors
-//! go from one process to another is not decided here.
+//! Invariant: the new server never serves older data than the old one. Passing the descriptors
+//! between processes is up to the caller.
 
 use std::io;
 use std::net::{SocketAddr, TcpListener, UdpSocket};

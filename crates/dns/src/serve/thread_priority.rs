@@ -1,19 +1,17 @@
-//! Which threads go first where there are more than processors: those that answer before the rest of the agent, and
-//! after it what can wait.
+//! Thread priorities under CPU contention: DNS serving first, background work last.
 //!
 //! ```text
-//! dns-udp-*, dns-tcp, dns-encrypted   short slices: woken by a datagram, they run in place of a thread that has a long one
-//! all others of the agent             as the system has it
+//! dns-udp-*, dns-tcp, dns-encrypted   short slices: preempt other threads on wakeup
+//! all others of the agent             system default
 //! last-known-good                     a lower priority (nice 10)
 //! dns-presign                         the lowest (nice 19)
 //! ```
 //!
-//! Linux lets who runs go on to the end of a slice, seen at a tick of 1 to 10 ms; without this an answer waits that long
-//! for whatever else the agent does. Slices are of Linux 6.12 and later; up to 6.5 a thread that slept is preferred
-//! anyway, and those between have neither. The file is waited for by a stop and by a handover, so it keeps a tenth of a busy
-//! processor. What these threads start is as they are; with `dns.threads` = 0 there are none.
+//! Linux runs a thread until its slice ends (1 to 10 ms ticks), delaying answers. Custom slices
+//! need 6.12; up to 6.5 waking threads win anyway. Stop and handover wait for the file, so it keeps
+//! a tenth of a busy CPU. Child threads inherit this; with `dns.threads` = 0 there are none.
 //!
-//! Invariant: a short slice is no larger share. What a flood of questions takes from consensus is what it took before.
+//! Invariant: a short slice is not a larger share, so a query flood takes no more from consensus.
 #![expect(unsafe_code, reason = "no library sets a slice")]
 
 use std::io;

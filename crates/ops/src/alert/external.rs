@@ -1,7 +1,7 @@
-//! Alerts from outside, which programs such as Prometheus report.
+//! External alerts, reported by programs such as Prometheus.
 //!
-//! A program repeats an alert while it fires. The alert ends when the program says so, or when the
-//! time is over for which the last report holds.
+//! The sender repeats a firing alert. It ends when the sender resolves it or the last report
+//! expires.
 
 use alloc::collections::BTreeMap;
 use alloc::format;

@@ -1,11 +1,11 @@
-//! Test notices, which people send to a receiver.
+//! Test notifications that an operator sends to a receiver.
 //!
 //! ```text
-//! a person ─▶ letter about Test/chat ─▶ Outbox ─▶ delivered ─▶ letter with its end
+//! a person ─▶ notice about Test/chat ─▶ Outbox ─▶ delivered ─▶ notice with its end
 //!                                              └▶ refused: the reason stays until the next test
 //! ```
 //!
-//! They take the way of real ones, as severe as these can be. No alert and no route has part in it.
+//! They use the normal delivery path at the highest severity, without any alert or route.
 
 use alloc::collections::BTreeSet;
 

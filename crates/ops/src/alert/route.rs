@@ -56,7 +56,7 @@ pub struct Escalation {
     pub receiver: ResourceName,
 }
 
-/// The way of an alert to its receivers, with the settings of all routes on it.
+/// An alert's route to its receivers, with the merged settings of all routes along it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ResolvedRoute {
     /// Matchers of the routes, such as `{}/{severity="critical"}`.

@@ -1,4 +1,4 @@
-//! Changes from outside, such as deployments, and which of them may have caused a trouble.
+//! External changes, such as deployments, and which of them may have caused an incident.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::string::String;

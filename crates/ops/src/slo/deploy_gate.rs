@@ -1,4 +1,4 @@
-//! The gate: whether a change of a service may go out, by what is left of its budgets.
+//! The deploy gate: allows or blocks a change based on the service's remaining error budgets.
 //!
 //! The defaults follow the example policy of the SRE Workbook: a spent budget stops all changes but
 //! harmless ones and fixes of security. The worst objective decides. Missing data warns, and never

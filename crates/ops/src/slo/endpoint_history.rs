@@ -1,7 +1,7 @@
-//! Trails: which endpoints clients got lately, and whether these worked.
+//! Recent history of which endpoints were served and whether they were healthy.
 //!
 //! A verdict comes seconds after the first failed probe, and takes the endpoint out of the answer
-//! at once. So the state never shows the time in which clients were failed. A trail keeps when the
+//! at once. So the state never shows the time in which clients were failed. This records when the
 //! endpoint was served. The verdict is written back into it, and the levels are computed again from
 //! there. Endpoints that fail together so count together, in whatever order their verdicts come.
 

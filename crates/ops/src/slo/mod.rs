@@ -1,8 +1,8 @@
-//! Objectives: how available a service was, how much of its budget is left, and how fast it burns.
+//! SLOs: availability, remaining error budget and burn rate.
 //!
 //! ```text
-//! verdicts, answers ─▶ trails ─▶ Levels ─┐                    ┌─▶ figures: availability, budget
-//! Command::RecordEvents ───────▶ Events ─┼─▶ LedgerEntry ─▶ Objective ─▶ burn: alerts, and when to look again
+//! verdicts, answers ─▶ history ▶ Levels ─┐                    ┌─▶ figures: availability, budget
+//! Command::RecordEvents ───────▶ Events ─┼─▶ LedgerEntry ─▶ Objective ─▶ burn: alerts, next check
 //! exclusions, windows ───────▶ Excluded ─┘        │           └─▶ gate: may a change go out?
 //!                                                 └─▶ audit log ─▶ replay: reports, and what-if
 //! ```

@@ -1,5 +1,4 @@
-//! What this machine has been told about names: its `hosts`, `resolv.conf` and `nsswitch.conf`, as the C library reads
-//! them. They are read again when they have changed.
+//! Reads `hosts`, `resolv.conf` and `nsswitch.conf` as libc does, and reloads them on change.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,6 +1,6 @@
-//! Asks the C library, for machines that find names by other means than `hosts` and name servers: mDNS, a directory.
+//! Resolves through libc, for sources other than `hosts` and DNS, such as mDNS or a directory.
 //!
-//! It blocks and cannot be stopped, so it has a few threads of its own. Where they are all busy it says nothing.
+//! Calls block and cannot be cancelled, so they use a small pool. If it is busy there is no result.
 
 use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::Arc;

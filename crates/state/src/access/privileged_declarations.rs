@@ -1,7 +1,7 @@
-//! Declarations that call hooks, move clients or brake that need the right `order` beside `declare`.
+//! Declarations that call hooks, or move or hold traffic, require `order` as well as `declare`.
 //!
-//! These are plans, hooks, safety rules and drills, and the hooks and pools of a service with hooks.
-//! Whoever confirms or takes back such a change needs the same rights as its author.
+//! These are plans, hooks, safety rules and drills, and the hooks and pools of a service with
+//! hooks. Whoever confirms or takes back such a change needs the same rights as its author.
 
 use alloc::vec::Vec;
 

@@ -1,4 +1,4 @@
-//! Who hears of an alert: the people on its ways, those whom a cause reaches, or nobody.
+//! Determines who is notified of an alert: its routes' receivers, those of its cause, or nobody.
 
 use alloc::vec::Vec;
 use core::slice;

@@ -1,4 +1,4 @@
-//! Reads a view: explains it in sentences, predicts what follows, and checks its invariants.
+//! Read-only analysis of a view: explanations, predictions and invariant checks.
 
 pub mod advice;
 pub mod agent_placement;

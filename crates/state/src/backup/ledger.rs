@@ -1,5 +1,4 @@
-//! The group's record of its scheduled backups: who plans them, whose turn it is, and what came of
-//! them.
+//! The replicated ledger of scheduled backups: schedules, claims and results.
 //!
 //! ```text
 //! Plan ─▶ a period without a backup ─▶ Claim ─▶ Renew … ─▶ Ended | Rehearsed

@@ -1,4 +1,4 @@
-//! Reports checks that too few observers can judge, and those that enough of them can judge again.
+//! Reports when a check loses or regains the observer quorum needed for a verdict.
 //!
 //! A report begins with an endpoint for which so many observers abstain that its failure could not
 //! be decided. It ends once the opinions on each endpoint suffice for a verdict. Observers that

@@ -1,10 +1,10 @@
-//! Offline orders: a person signs one, and each agent without a quorum follows it by itself.
+//! Offline overrides: signed by an operator and applied locally by each agent without a quorum.
 //!
 //! A service has at most one. Their order in time is that of [`OfflineOrder::signed_at`], so every
 //! agent and the group agree on the newest, however they learn of them.
 //!
 //! ```text
-//! signed ─▶ taken by an agent ─▶ laid over its answers ─▶ the group is back ─▶ an ordinary override
+//! signed ─▶ taken by an agent ─▶ laid over its answers ─▶ the group is back ─▶ a regular override
 //!                                      └─▶ expires, or a newer one replaces or clears it
 //! ```
 //!

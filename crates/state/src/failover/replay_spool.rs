@@ -1,8 +1,8 @@
-//! `ReplaySpool`: records what an agent did without a quorum, and takes its offline orders over.
+//! `ReplaySpool`: records what an agent did without a quorum, and adopts its offline overrides.
 //!
-//! The first agent that reports an order in force settles it for all. The order becomes an
-//! ordinary override, unless it has ended, or people have ordered something since. It is judged by
-//! no safety rule, as it was not on the agents; the audit log names each rule that it overrides.
+//! The first report of an active offline override settles it for all agents. It becomes a regular
+//! override unless it has expired or been superseded. As on the agents, safety rules do not apply;
+//! the audit log lists each rule that it bypasses.
 
 use alloc::boxed::Box;
 use alloc::format;

@@ -1,7 +1,7 @@
-//! Keeps the signatures of opinions of down, and hands them to the record of a verdict.
+//! Stores the signatures of down votes and attaches them to the verdict's audit record.
 //!
-//! An observer's certificates enter the audit chain with its first ballot under them. So they stand
-//! before every verdict that needs them. [`holdfast_failover::vote_signature`] has the design.
+//! An observer's certificates enter the audit chain with its first vote signed under them, before
+//! every verdict that needs them. [`holdfast_failover::vote_signature`] has the design.
 
 #[cfg(test)]
 mod tests;

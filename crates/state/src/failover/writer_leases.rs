@@ -1,10 +1,10 @@
-//! Makes the authorization of an exclusive service follow its selection: withdraw, wait, grant.
+//! Moves an exclusive service's writer lease to follow its selection: withdraw, wait, grant.
 //!
 //! The selection follows the writer (`writers`). While nothing is up, the holder stays.
 //! A withdrawal is never taken back, because the holder may have stopped already.
 //!
 //! The fence hook runs only if another endpoint is wanted. A grant puts its pool in charge, so the
-//! end of an order never leads back to a former writer.
+//! end of an override never leads back to a former writer.
 
 mod declared;
 #[cfg(test)]

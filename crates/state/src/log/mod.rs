@@ -1,5 +1,4 @@
-//! The group's log: its commands, the rights to send them, and the events and audit records that
-//! they produce.
+//! The contents of the replicated log: commands, and the events that they produce.
 
 pub mod command;
 pub mod event;

@@ -1,6 +1,6 @@
-//! Tells of changes: routine moves of services, and deployments that begin.
+//! Sends notifications for routine service moves and starting deployments.
 //!
-//! Receivers with `change_events` hear of them. A failover is an alert instead.
+//! They go to receivers with `change_events`. A failover raises an alert instead.
 
 use alloc::format;
 use alloc::string::{String, ToString};

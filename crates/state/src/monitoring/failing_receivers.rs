@@ -1,4 +1,4 @@
-//! Receivers that accept nothing: notes them, and finds another one that can tell people of them.
+//! Tracks failing receivers and reports them through a working one.
 //!
 //! ```text
 //! End of an attempt ─▶ FailingReceiver ─▶ alert ReceiverFails ─▶ a receiver that works

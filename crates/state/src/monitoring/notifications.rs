@@ -1,4 +1,4 @@
-//! Tells people of alerts: writes what each group has to say into the outbox.
+//! Queues the notifications of each alert group in the outbox.
 //!
 //! ```text
 //! an alert changes, or a group is due ─▶ AlertGroup::due ─▶ Notice ─▶ Outbox ─▶ the leader sends
@@ -8,9 +8,9 @@
 //!
 //! An entry looks only at the groups that it touched, and at those whose time has come. It looks at
 //! a large group a second later, once for all changes until then. Without a declared route there is
-//! no group, so nobody is told.
+//! no group, so nobody is notified.
 //!
-//! An Alertmanager gets no letters. The leader repeats all its alerts to it each minute.
+//! An Alertmanager bypasses the outbox. The leader resends all its alerts every minute.
 
 mod failovers;
 mod pages;

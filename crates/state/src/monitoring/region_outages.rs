@@ -1,4 +1,4 @@
-//! Regions: people hear once of a region that fails, and not of each service that it takes along.
+//! Raises one alert for a region outage instead of one per affected service.
 //!
 //! ```text
 //! services change ─▶ RegionIndex: regions that turn ─▶ alerts of their services ─▶ RegionDown

@@ -1,4 +1,4 @@
-//! Reads from the views of both groups whether a region group has something to inherit.
+//! Compares the global and region views to detect configuration that needs syncing.
 //!
 //! The question comes with each change and each renewal of a lease, and the answer is seldom yes.
 //! So [`HeritageSum`] remembers the last sum, and a question costs only what changed since.

@@ -1,12 +1,12 @@
-//! What a region group takes over from the global group, so that it is never more open.
+//! Configuration that a region group inherits, so it is never laxer than the global group.
 //!
 //! ```text
-//! global view + region's view ─▶ Heritage::due ─▶ Command::Inherit ─▶ the region's state, in one entry
+//! global view + region's view ─▶ Heritage::due ─▶ Command::Inherit ─▶ region state, in one entry
 //! ```
 //!
-//! Every agent of a region has both views, also while the region is cut off. So each may propose a
-//! heritage. It names its place in the global log, and the region keeps the latest. An agent with
-//! an older view cannot bring a withdrawn right back.
+//! Every agent of a region has both views, also while the region is cut off. So each may propose an
+//! update. It names its index in the global log, and the region keeps the latest. An agent with an
+//! older view cannot bring a withdrawn right back.
 
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;

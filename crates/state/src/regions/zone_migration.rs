@@ -1,7 +1,7 @@
-//! The courier: derives the next steps of all moves from the committed views of two groups.
+//! Derives the next step of each zone migration from the committed views of two groups.
 //!
-//! It remembers nothing, so any leader of the region's group goes on where another has stopped.
-//! Either view may be old, and a step may arrive late or twice: its group then changes nothing.
+//! It is stateless, so any leader of the region's group resumes where another has stopped. Either
+//! view may be old, and a step may arrive late or twice: its group then changes nothing.
 
 use alloc::vec::Vec;
 

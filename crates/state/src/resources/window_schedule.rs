@@ -1,11 +1,11 @@
-//! Plans: when declared windows take place, as intervals in UTC.
+//! The schedule of declared windows, as UTC intervals.
 //!
 //! ```text
 //! Maintenance, Freeze ─▶ the leader ─▶ Command::RecordPlan ─▶ Plan ─▶ what is in force now
 //! ```
 //!
-//! Agents of different releases have different rules of time zones. So `apply` reads only plans, and
-//! the leader renews them in time.
+//! Agents of different releases have different rules of time zones. So `apply` reads only plans,
+//! and the leader renews them in time.
 
 use alloc::format;
 use alloc::string::String;

@@ -1,8 +1,8 @@
-//! Sum of a state: a hash whose cost depends only on the changes; equal states have equal sums.
+//! An incremental state checksum: its cost depends only on changes, and equal states match.
 //!
 //! ```text
-//! sum = SHA-256( Σ SHA-256(service, zone, update, reply, revisions, owner, alert, group, plan, incident, outages,
-//!                          objective),
+//! sum = SHA-256( Σ SHA-256(service, zone, update, reply, revisions, owner, alert, group,
+//!                          plan, incident, outages, objective),
 //!                everything else )
 //! ```
 //!

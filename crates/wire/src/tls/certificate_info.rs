@@ -1,4 +1,4 @@
-//! What a certificate says of itself, read without judging it.
+//! Reads a certificate's fields without verifying it.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! TLS for callers that show no certificate, such as Prometheus. They prove who they are by other means.
+//! TLS without client certificates, for callers such as Prometheus that authenticate otherwise.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};

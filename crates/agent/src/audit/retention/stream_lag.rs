@@ -1,4 +1,4 @@
-//! How far each stream is behind, which every agent measures by the replicated cursors.
+//! The lag of each SIEM stream, which every agent measures from the replicated cursors.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

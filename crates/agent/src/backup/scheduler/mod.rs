@@ -1,14 +1,14 @@
-//! Scheduled backups and their rehearsals: this agent's part in the group's schedule.
+//! Runs this agent's share of the scheduled backups and restore rehearsals.
 //!
 //! ```text
-//! [backup] ══Plan══▶ the group's record ─▶ order: whose turn? ══Claim══▶ take | rehearse ══report══▶
+//! [backup] ══Plan══▶ ledger ─▶ claim_order ══Claim══▶ upload | rehearse ══report══▶
 //! ```
 //!
-//! Work is due by the replicated record, so a period has one backup however many agents plan one,
-//! and whatever restarts. Agents wait in an order, with the leader last, and the first that lives
-//! claims the turn. One that fails rests, and the next one tries with its own store.
+//! The replicated ledger determines what is due, so each period has one backup regardless of agent
+//! count or restarts. The first live agent in claim order (leader last) claims the job. If it
+//! fails, it backs off and the next agent tries with its own store.
 //!
-//! All of this is one task that shares nothing with decisions or DNS, and that a stop drops at once.
+//! This single task shares nothing with failover or DNS, and is cancelled at once on shutdown.
 
 mod claim_order;
 mod rehearse;
@@ -45,7 +45,7 @@ const LONGEST_REST: Duration = Duration::from_secs(300);
 /// After a slow failure an agent rests so many times as long, so that it seldom holds up others.
 const REST_FACTOR: u32 = 4;
 
-/// This agent's voice in the record.
+/// Writes this agent's reports to the backup ledger.
 #[derive(Clone)]
 struct BackupRecorder {
     id: AgentId,

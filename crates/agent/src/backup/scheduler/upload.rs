@@ -1,4 +1,4 @@
-//! One turn at taking a backup: write it to the store, then delete what is no longer kept.
+//! Uploads one scheduled backup to the store, then deletes expired backups.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,4 @@
-//! Decides whether this agent takes an order, and computes its answers from the newest state here.
+//! Accepts or rejects an offline override, and computes its answers from the latest local state.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

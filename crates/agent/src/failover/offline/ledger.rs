@@ -1,11 +1,11 @@
-//! The orders that an agent follows and the events that it owes the group; no clock and no disk.
+//! Active offline overrides and spooled events. Uses neither the clock nor the disk.
 //!
-//! An order ends by two measures, whichever is first: the wall clock reaches its end, or its time
-//! has passed on the monotonic clock. The rest of that time is stored, so a wall clock that is set
-//! back lengthens no order over a restart.
+//! An override ends by two measures, whichever is first: the wall clock reaches its end, or its
+//! time has passed on the monotonic clock. The rest of that time is stored, so a wall clock that is
+//! set back lengthens no override over a restart.
 //!
 //! The spool is bounded by class. Refusals get a part of it and are counted beyond that, so they
-//! crowd nothing out. Other events are refused when it is full. The end of an order always has room.
+//! crowd nothing out. Other events are refused when it is full. The end of an override always fits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,13 +1,13 @@
-//! Cuts an observer's news into reports.
+//! Splits an observer's changed opinions into batches.
 //!
 //! All answers that a report moves wait until its last opinion is decided. So many failures go in
 //! short reports, one after the other, and the first services move while the others are sent.
 //!
 //! Each report costs a round trip, so these stay long:
 //!
-//! - All reports over a slow way: a report takes about as long to decide as to replicate.
-//! - News without a failure, which is not urgent.
-//! - What is left after [`PATIENCE`], in case the way has become slower.
+//! - All reports over a slow link: a report takes about as long to decide as to replicate.
+//! - Changes without a failure, which are not urgent.
+//! - What is left after [`PATIENCE`], in case the link has become slower.
 //! - Reports under a panic threshold, which counts a whole report before an endpoint leaves.
 //!
 //! Invariant: only the limit of a message divides a service. So a short report causes no answer

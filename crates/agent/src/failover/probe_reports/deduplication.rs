@@ -1,4 +1,4 @@
-//! Lets only the first copy of a report into the log.
+//! Deduplicates probe reports, so that only the first copy enters the log.
 //!
 //! ```text
 //! first copy ─▶ the log ─▶ outcome ─▶ each copy, earlier or later
@@ -7,7 +7,7 @@
 //! An observer that waits for the leader sends its report through every other member too. If each
 //! copy became an entry, a slow log would get that many times the work, and stay slow.
 //!
-//! A report that fails is not tried again here: its observer sends the whole digest, under a new number.
+//! A failed report is not retried here: its observer resends the full digest under a new number.
 
 use std::collections::VecDeque;
 use std::sync::{Mutex, PoisonError};

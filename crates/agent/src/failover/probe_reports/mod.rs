@@ -1,13 +1,13 @@
-//! From this node's observations to the log, and from the leader's wishes back to this node.
+//! Sends local probe results to the log, and receives confirmation requests.
 //!
 //! ```text
-//!  Digest ─▶ reporter ══Report══▶ hub (leader) ─▶ propose RecordObservations
+//!  Digest ─▶ reporter ══Report══▶ receiver (leader) ─▶ propose RecordObservations
 //!  scheduler ◀── Confirm ══════════ any observer with a suspicion
 //! ```
 //!
-//! The digest is a map of the latest, never a queue: a storm of changes costs what a calm costs, and whatever was
-//! lost on the way is sent again in full. Suspicions are hints: they make everybody look at once and leave no trace
-//! in the log. Silence is noticed by the leader alone and makes opinions unknown, never anything down.
+//! The digest maps each target to its latest result, so bursts cost nothing extra and lost reports
+//! are resent in full. Suspicions trigger immediate probes and are not logged. Only the leader
+//! detects silence, which makes opinions unknown and never marks anything down.
 
 mod batching;
 mod deduplication;

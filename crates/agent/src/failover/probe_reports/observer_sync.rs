@@ -1,5 +1,5 @@
-//! Keeps the observers that the group counts in step with its members: the leader admits who joined and removes who
-//! left. Quorums are counted over this configured set, so a member that is cut off still counts.
+//! The leader's task that syncs the observer set with cluster membership. Quorums are counted over
+//! this configured set, so a partitioned member still counts.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The longest: what is refused for good (a name that is in use) must not be proposed at the speed of the log.
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 
-/// Keeps the roster while this agent leads.
+/// Syncs the observer set with the membership while this agent leads.
 #[derive(Debug)]
 pub(crate) struct ObserverSync {
     /// This agent.

@@ -1,17 +1,17 @@
-//! For how long the leader has listened to each observer in vain.
+//! Tracks how long the leader has gone without a report from each observer.
 //!
 //! ```text
-//! a look, 12 times in `silent_after` ─▶ each count grows by the time since the last look, up to a bound
-//! a bulletin is taken, or a report stops waiting for the log ─▶ that observer's count is zero
+//! 12 ticks per `silent_after` ─▶ each count grows by the time since the last tick, capped
+//! a report is accepted, or stops waiting for the log ─▶ that observer's count is zero
 //! ```
 //!
 //! Silence is the observer's, never the leader's. An entry that voids opinions takes seconds in a
 //! large group. If that time counted, one silent observer would make all others silent. So:
 //!
-//! - A late look means that the leader stalled, and only a little of the gap counts.
+//! - A late tick means that the leader stalled, and only a little of the gap counts.
 //! - An observer is heard while its report waits for the log, unless the report is refused.
 //!
-//! Neither keeps old opinions for ever. Every look counts, and an observer of which the log takes
+//! Neither keeps old opinions for ever. Every tick counts, and an observer of which the log takes
 //! nothing for [`PATIENCE`] times `silent_after` is silent.
 
 use std::collections::BTreeMap;

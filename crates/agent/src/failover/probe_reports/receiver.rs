@@ -1,9 +1,8 @@
-//! The leader's side of observing: takes bulletins into the log, makes everybody look where somebody suspects, and
-//! notices who has fallen silent.
+//! Receives probe reports on the leader, broadcasts confirmation requests, and detects silent
+//! observers.
 //!
-//! Nothing here decides about health. A bulletin with news is proposed once; a suspicion is broadcast; silence of
-//! an observer, as [`ObserverTimeouts`] counts it, is proposed as an opinion of this term, which a later leader's word
-//! outranks.
+//! Health is not decided here. A report with changes is proposed once. An observer timeout
+//! ([`ObserverTimeouts`]) is proposed for the current term, and a later leader supersedes it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -50,7 +49,7 @@ pub(crate) struct ReportReceiver {
     calls: Mutex<BTreeMap<AgentId, Instant>>,
 }
 
-/// When each observer was last heard, in the present term.
+/// When each observer last reported in the current term.
 #[derive(Debug, Default)]
 struct LastReports {
     term: u64,

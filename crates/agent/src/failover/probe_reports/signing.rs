@@ -1,7 +1,7 @@
-//! Signs the opinions of down in this observer's reports, with the key of its certificate.
+//! Signs the down votes in this observer's reports, with the key of its certificate.
 //!
-//! A report costs one signature, and none if it has no such opinion. What cannot be signed is sent
-//! unsigned, because no failover may wait for a key. [`holdfast_failover::vote_signature`] has the design.
+//! A report needs one signature, or none without down votes. If signing fails it is sent unsigned,
+//! because failover must not wait for a key. See [`holdfast_failover::vote_signature`].
 
 use std::sync::Arc;
 

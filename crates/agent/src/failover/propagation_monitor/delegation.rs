@@ -1,14 +1,13 @@
-//! One agent's look at the parent zone: finds its servers through a resolver, and asks each about the delegation.
+//! Checks a zone's delegation: finds the parent's servers through a resolver and queries each.
 //!
 //! ```text
 //! own resolver, else the one given ─▶ NS of the zone above ─▶ addresses ─▶ each: NS, glue, DS
 //! ```
 //!
-//! The agent's own resolver comes first, so that what clients near it are led to is what is asked. A question without an
-//! answer is returned as such, with the reason: nothing is concluded from silence, and a resolver that fails is not taken
-//! for one that says that there is no such zone, which would lead to a zone further up. The root is never the parent: a
-//! zone without another above it is a private one, which the root does not delegate. Bounds: [`MAX_DEPTH`],
-//! [`MAX_PARENTS`], and [`FIND_LIMIT`] with the limits of the questions.
+//! The local resolver is preferred, to match nearby clients. An unanswered query is returned with
+//! its reason and proves nothing; a resolver failure is never treated as a missing zone. The root
+//! is never the parent: a zone with no other above it is private. Bounded by [`MAX_DEPTH`],
+//! [`MAX_PARENTS`], [`FIND_LIMIT`] and the per-query limits.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -1,16 +1,16 @@
-//! Follows each failover from its first failed probe to this agent's DNS, for the log, the metrics and traces.
+//! Traces each failover from the first failed probe to local DNS, as logs, metrics and spans.
 //!
 //! ```text
 //! apply ─▶ Tap ─▶ queue ─▶ wait until DNS serves it ─▶ Failover ─▶ log line, metrics
 //!                                                         └─▶ spans ─▶ queue ─▶ collector
 //! ```
 //!
-//! A failover is a change of an answer after a failure, a recovery or an order.
+//! A failover is a change of an answer after a failure, a recovery or an override.
 //!
 //! Invariants:
 //!
 //! - Neither `apply` nor DNS waits for anything here. A full queue drops, and a counter says so.
-//! - The tap opens after this agent has applied all that was decided before its start. So a replay tells nothing.
+//! - The tap opens after all entries from before startup are applied, so a replay emits nothing.
 
 mod export;
 mod spans;

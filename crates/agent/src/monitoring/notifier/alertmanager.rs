@@ -1,10 +1,10 @@
-//! Repeats alerts to each Alertmanager that routes name, while this agent leads.
+//! The leader's task that resends alerts to every Alertmanager that a route names.
 //!
 //! ```text
-//! each minute, and soon after a change: alerts of the view ─▶ those that the routes take ─▶ every instance
+//! each minute, and soon after a change: alerts ─▶ route matching ─▶ every instance
 //! ```
 //!
-//! Each instance is told by itself, so one that does not answer delays no news to another.
+//! Instances are contacted independently, so an unresponsive one does not delay the others.
 //!
 //! An Alertmanager forgets a firing alert that nobody repeats for 4 min. It groups alerts, and has
 //! silences of its own. So groups, silences and the outbox do not concern it, and a lost request
@@ -42,7 +42,7 @@ const LONGEST: Duration = Duration::from_secs(45);
 /// An instance of an Alertmanager: the receiver, and the place of the instance among its URLs.
 type Instance = (ResourceName, usize);
 
-/// The task that repeats alerts.
+/// The task that resends alerts to Alertmanager.
 #[derive(Clone)]
 pub(super) struct AlertmanagerSync {
     /// The view, which has alerts, routes and receivers.

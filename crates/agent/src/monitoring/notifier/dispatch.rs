@@ -1,14 +1,14 @@
-//! Lanes: which receiver gets the next attempt, and when.
+//! Schedules delivery attempts across receivers.
 //!
 //! ```text
-//! queue of the receiver ─▶ lane of the receiver ─▶ one errand at a time
+//! queue of the receiver ─▶ ReceiverState ────────▶ one attempt at a time
 //!                               ▲                        │
-//!                               └── pace, pauses ◀───────┘
+//!                               └── rate limit ◀─────────┘
 //! ```
 //!
-//! A lane rests after each attempt for as long as the pace of its receiver wants. A letter that
-//! fails alone waits in its place of the outbox, and the lane serves the others. The lane rests
-//! longer while the receiver is down, or fails for several letters. That costs few log entries.
+//! Attempts are spaced by the receiver's rate limit. A single failing notification keeps its place
+//! in the outbox while others are sent. Backoff grows while the receiver is down or several
+//! notifications fail, which keeps the number of log entries low.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -83,7 +83,7 @@ pub(super) enum Outcome {
     Refused,
 }
 
-/// The lanes of all receivers, in one term.
+/// Schedules deliveries to all receivers during one term.
 #[derive(Debug, Default)]
 pub(super) struct Dispatcher {
     term: Option<u64>,
@@ -94,7 +94,7 @@ pub(super) struct Dispatcher {
     wake: Option<Instant>,
 }
 
-/// The lane of one receiver.
+/// The delivery state of one receiver.
 #[derive(Debug)]
 struct ReceiverState {
     under_way: bool,

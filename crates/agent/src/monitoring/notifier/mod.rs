@@ -1,21 +1,21 @@
-//! Effects: the leader sends what the replicated outbox holds.
+//! The notifier: the leader delivers notifications from the replicated outbox.
 //!
 //! ```text
-//! Outbox ─▶ Queues ─▶ Lanes ─▶ Errand: Begin in the log ─▶ Courier ─▶ End in the log ─▶ Outbox
-//!           one for each receiver: order, pace, pauses
+//! Outbox ─▶ Queues ─▶ Dispatcher ─▶ Begin in the log ─▶ send ─▶ End in the log ─▶ Outbox
+//!           one for each receiver: order, rate limit, backoff
 //! ```
 //!
 //! While that works, the leader also calls outside services ([`watchdogs`]).
 //!
-//! The outbox decides what may be sent, and the log gives permission for each attempt. The lanes
-//! decide which receiver gets the next attempt, and when. Lanes are lost with the leader.
+//! The outbox decides what may be sent, and the log authorizes each attempt. The dispatcher picks
+//! the next receiver and the time; its state is lost with the leader.
 //!
-//! An Alertmanager gets no letters, but all its alerts each minute ([`repeating`]).
+//! An Alertmanager bypasses the outbox and gets all its alerts every minute ([`alertmanager`]).
 //!
 //! Invariants:
 //!
 //! - Nothing is sent without a permission of this term that is younger than 5 s.
-//! - Each receiver gets one letter at a time.
+//! - Each receiver gets one notification at a time.
 //! - An agent that no longer leads ends its exchanges at once.
 
 mod alertmanager;

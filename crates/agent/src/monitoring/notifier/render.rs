@@ -1,6 +1,6 @@
-//! Writes the notification for a letter: the most severe alert first, then the others of its group.
+//! Renders an outbox entry: the most severe alert first, then the rest of its group.
 //!
-//! A letter about a change or a follow-up says itself what it is about.
+//! Entries for changes and follow-ups carry their own subject.
 
 mod failovers;
 

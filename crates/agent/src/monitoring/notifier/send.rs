@@ -1,4 +1,4 @@
-//! One attempt: permission from the log, the exchange with the receiver, and its end in the log.
+//! One delivery attempt: gets permission from the log, sends, and records the result in the log.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What the task needs of the group and of the network, both of which tests replace.
+//! The notifier's interfaces to consensus and the network, which tests replace.
 
 use std::sync::Arc;
 
@@ -52,7 +52,7 @@ pub(super) trait OutboxAccess: Clone + Send + Sync + 'static {
     fn receiver(&self, name: &ResourceName) -> Result<OpenReceiver, Delivery>;
 }
 
-/// What carries notifications to receivers.
+/// Delivers notifications to receivers.
 #[async_trait]
 pub(super) trait NotificationTransport: Send + Sync + 'static {
     /// Delivers a notification once. `earlier` refers to the last message about the same group.

@@ -1,4 +1,4 @@
-//! Turns the answers of Prometheus into the events of slices.
+//! Converts Prometheus responses into event counts per time slice.
 //!
 //! | answer | the slice has |
 //! |---|---|

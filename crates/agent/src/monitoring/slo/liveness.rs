@@ -1,4 +1,4 @@
-//! The leader's task that keeps watch: its entries show objectives that verdicts could be recorded.
+//! The leader's liveness entries, which prove to SLOs that verdicts could be recorded.
 
 use holdfast_consensus::Group;
 use holdfast_state::{Actor, Command, State};

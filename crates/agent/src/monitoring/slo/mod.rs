@@ -1,11 +1,11 @@
-//! The leader asks Prometheus for the events of objectives, and keeps watch for the others.
+//! The leader's SLO tasks: Prometheus polling, and liveness entries for the other SLOs.
 //!
 //! ```text
-//! Objective::unasked ─▶ turns ─▶ asking ─▶ Prometheus ─▶ counting ─▶ Command::RecordEvents
+//! Objective::unasked ─▶ query_queue ─▶ prometheus_poller ─▶ event_counts ─▶ Command::RecordEvents
 //! ```
 //!
 //! The ledger says which slice comes next. So a new leader, or one that could not reach Prometheus,
-//! fills the gap. Only the reason of a failure stays with the leader, whose API tells it.
+//! fills the gap. Only the reason of a failure stays with the leader, whose API reports it.
 
 mod event_counts;
 mod liveness;

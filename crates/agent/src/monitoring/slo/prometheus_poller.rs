@@ -1,4 +1,4 @@
-//! The leader's task that asks Prometheus for each slice that is due, and records the answer.
+//! The leader's task that polls Prometheus for each due time slice and records the result.
 
 use std::sync::Arc;
 use std::time::Duration;

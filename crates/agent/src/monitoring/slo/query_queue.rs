@@ -1,7 +1,7 @@
-//! Decides which objective is asked for next, and remembers what came of its last question.
+//! Schedules SLO queries and keeps the last result of each.
 //!
-//! A server that hangs holds only its own places. A question that fails is repeated with half as many
-//! slices, because a server may refuse or not finish a long range.
+//! A hung server occupies only its own slots. A failed query is retried with half as many slices,
+//! because a server may reject or time out on a long range.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,7 +1,7 @@
-//! The sight: the leader has DNS queried until every server gives the new answers of a drill.
+//! The leader's DNS check for drills: polls until every server returns the new answers.
 //!
 //! Every agent queries its own listener, the zone's name servers and its resolvers. A server that
-//! gives no answer is named, and not waited for. The next leader begins anew.
+//! gives no answer is reported, and not waited for. The next leader starts over.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};

@@ -1,11 +1,11 @@
-//! The kill: the leader that a drill names stops all but DNS, and starts again when its lease ends.
+//! Leader-kill drill: the leader stops everything but DNS, and restarts when its lease expires.
 //!
 //! ```text
-//! the others grant a lease ─▶ cut ─▶ API, tasks and group stop ─▶ the lease ends ─▶ start from disk
+//! peers grant a lease ─▶ partition ─▶ API, tasks and group stop ─▶ lease ends ─▶ start from disk
 //! ```
 //!
-//! The cut comes first, so the others get no hand-over and no last word. The process stays, so no
-//! supervisor is needed. It asks for the lease as an agent that is cut off does.
+//! The partition comes first, so peers get no handover or final message. The process keeps running,
+//! so no supervisor is needed. The lease is requested as in a partition drill.
 
 use std::sync::Arc;
 

@@ -1,9 +1,9 @@
-//! The cut: an agent that a drill names exchanges no messages with the others, under a lease.
+//! Partition drill: isolates the target agent from its peers for the duration of a lease.
 //!
-//! The agent cannot hear that its drill is over. So one kind of message passes: it asks the others
+//! The agent cannot learn that its drill is over. So one kind of message passes: it asks the others
 //! whether the drill still runs, and whether they have a quorum. Each yes renews the lease, which
-//! the agent counts on its own monotonic clock. The cut ends at once if the drill is over, or if the
-//! voters that answer are no majority. It never begins again for the same run.
+//! the agent counts on its own monotonic clock. The partition ends at once if the drill is over, or
+//! if the voters that answer are no majority. It never begins again for the same run.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -33,7 +33,7 @@ const UNSURE: u8 = 0;
 const RUNS: u8 = 1;
 const OVER: u8 = 2;
 
-/// Whether this agent is cut off.
+/// Whether a drill has partitioned this agent.
 #[derive(Debug, Default)]
 pub(crate) struct DrillPartition {
     until: Mutex<Option<Instant>>,
@@ -70,7 +70,7 @@ impl DrillPartition {
     }
 }
 
-/// A wire that sends nothing while the agent is cut off.
+/// A transport that sends nothing while the agent is partitioned.
 pub(crate) struct PartitionedWire {
     /// The real wire.
     pub(crate) wire: Arc<dyn Wire>,

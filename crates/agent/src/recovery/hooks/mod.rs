@@ -90,7 +90,7 @@ struct ClaimState {
     task: AbortHandle,
 }
 
-/// The turns of this agent.
+/// This agent's claims on hook calls.
 struct HookClaims {
     caller: Arc<HookRunner>,
     own: BTreeMap<CallId, ClaimState>,

@@ -1,4 +1,4 @@
-//! The changes between two snapshots, which an agent gets in place of the later one.
+//! Deltas between answer snapshots, sent in place of a full snapshot.
 //!
 //! ```text
 //! source: the asker's hash ─▶ earlier answers ─▶ differences to the newest ─▶ LaneChanges
@@ -9,8 +9,8 @@
 //! It sends a whole snapshot if it has forgotten the asker's, or if the changes fill more than one
 //! message. Agents of earlier releases neither ask for changes nor send any.
 //!
-//! Invariant: changes count only if they lead to the very bytes of the source's snapshot. So a lane
-//! cannot drift, and can pass that snapshot on.
+//! Invariant: a delta is accepted only if it reproduces the source's snapshot byte for byte. A lane
+//! therefore cannot drift, and can relay that snapshot.
 
 use std::collections::VecDeque;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The feed: every agent gets the answers of the region groups that it is not in.
+//! The answer feed: distributes each region group's DNS answers to agents outside that group.
 //!
 //! ```text
 //! agents of region eu ══long polls══▶ Lane ─▶ DNS of an agent in us
@@ -10,8 +10,8 @@
 //! does not fill it, such as after it has joined or lost its log. Every agent gives what it has.
 //!
 //! The messages belong to the global group, so only its members are heard. Without a region group
-//! nothing is sent. An agent whose global group does not run goes on taking answers, by the register
-//! that the others relay to it.
+//! nothing is sent. An agent whose global group does not run goes on taking answers, by the
+//! register that the others relay to it.
 //!
 //! Each poll names the generation that its sender serves. So members of a region's group that a
 //! recovery left behind hear of it from any agent, although they reach no member of the new group.

@@ -1,4 +1,4 @@
-//! The ports of an agent for other agents, for clients and for metrics, and what answers at each.
+//! The peer, client and metrics listeners, and their handlers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -32,7 +32,7 @@ const LONGEST_RETRY: Duration = Duration::from_secs(60);
 /// How long attempts may fail before that is an event, however long the SOA would keep the copy.
 const LONGEST_FAILING: Duration = Duration::from_secs(600);
 
-/// The SOA's times.
+/// The timers of an SOA record.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct SoaTimers {
     pub(super) refresh: Duration,

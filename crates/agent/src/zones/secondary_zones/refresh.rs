@@ -1,10 +1,9 @@
-//! Asks a zone's primaries in turn, within the time of one attempt.
+//! Refreshes a secondary zone by querying its primaries in order, under one deadline.
 //!
-//! Each may take an equal share of what is left of it, so what one does not use is the others': where all but the last
-//! refuse at once, that one has nearly all. The first that has something newer ends the attempt, for those before it may
-//! lag behind.
+//! Each primary gets an equal share of the remaining time, so unused time passes to later ones. The
+//! first with a newer serial ends the attempt; earlier ones may be lagging.
 //!
-//! What is deliberately not here: what it means to ask one.
+//! The caller supplies the client that queries a primary.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,7 +25,7 @@ pub(super) enum Refresh {
     Superseded,
 }
 
-/// Who knows how to ask one.
+/// A client that queries one primary.
 pub(super) trait PrimaryClient: Send {
     /// What it has. Errors: why it gave nothing, or nothing that could be taken.
     fn ask(&mut self, server: SocketAddr) -> impl Future<Output = Result<Refresh, String>> + Send;

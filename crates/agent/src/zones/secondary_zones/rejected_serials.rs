@@ -1,9 +1,9 @@
-//! What a primary gave that was not taken, so that it is not fetched and offered again at each attempt.
+//! Remembers rejected zone serials, so that they are not transferred again on every refresh.
 //!
-//! Of each primary one serial is remembered, for [`KEPT_FOR`]: what stood in its way, such as a service, may go without a
-//! word of the primary. Another declaration of the zone forgets all.
+//! One serial per primary is kept, only for [`KEPT_FOR`], since the conflict (such as a service)
+//! may disappear without a new serial. Redeclaring the zone clears them all.
 //!
-//! What is deliberately not here: whether something is taken. That is the core's to say.
+//! The state machine, not this module, decides whether a copy is accepted.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -1,4 +1,4 @@
-//! Passes a request on to an agent of another region, and its answer back, as they flow.
+//! Proxies a request to an agent in another region, streaming in both directions.
 //!
 //! The request keeps its body, and with it its id. So a client that repeats it, here or there,
 //! changes nothing twice. This agent itself never repeats one.

@@ -1,4 +1,4 @@
-//! `holdfast backup`: takes backups, and reads them without a cluster.
+//! Commands that create, verify and restore backups. Reading a backup needs no cluster.
 
 mod bundle;
 mod create;

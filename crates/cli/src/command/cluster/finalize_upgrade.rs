@@ -1,4 +1,4 @@
-//! `holdfast cluster finalize-upgrade`: the group decides by the newest rules that all its members know.
+//! `holdfast cluster finalize-upgrade`: enables the newest logic version that all members support.
 
 use holdfast_types::logic_version::UPGRADE_CONTROL;
 use holdfast_wire::pb::v1 as pb;

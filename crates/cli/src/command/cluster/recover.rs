@@ -1,7 +1,7 @@
-//! `holdfast cluster recover`: what the survivors of a lost majority have, and one of them goes on alone.
+//! `holdfast cluster recover`: compares the survivors of a quorum loss and recovers from one.
 //!
-//! Of two logs the one whose last entry is of the later term has more, and then the longer one; that is how voters compare
-//! them as well. Without `--force-new-cluster` nothing is changed.
+//! Logs are compared as in Raft elections: by last term, then by length. Nothing changes without
+//! `--force-new-cluster`.
 
 use std::time::Duration;
 

@@ -116,7 +116,7 @@ impl Applied {
     }
 }
 
-/// What came of a run.
+/// The results of one run of `apply`.
 #[derive(Debug, Default)]
 struct ApplyResults {
     applied: Vec<Applied>,

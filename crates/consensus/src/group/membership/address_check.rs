@@ -1,8 +1,8 @@
-//! Who answers at the address to which a member is said to have moved: that member, or the change is refused.
+//! Rejects an address change unless the member itself responds at the new address.
 //!
-//! An address where nobody answers, or somebody else, would cut the member off from the group, and cost a vote. The leader
-//! asks there before it proposes anything, for a short time, as the member may have been started a moment ago. The answer
-//! of a request that was agreed on before stands, whoever answers now.
+//! A wrong address would disconnect the member and cost a vote. The leader retries briefly before
+//! proposing, as the member may have just started. A request that was already committed keeps its
+//! result.
 
 use std::time::Duration;
 

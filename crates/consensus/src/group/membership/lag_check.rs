@@ -1,8 +1,8 @@
-//! Whether a member that is to vote or to lead keeps up: if not, the change is refused, with how far behind it is.
+//! Rejects promotion of, or leadership transfer to, a lagging member, and reports its lag.
 //!
-//! A voter that lags holds up the quorum, and a leader that lags the whole group. As the member may be catching up, the
-//! leader asks it for a while before it proposes the change. A member that does not answer in that time is refused, too.
-//! One of an earlier version does not say how far it is, and is not judged here.
+//! A lagging voter delays the quorum, and a lagging leader the whole group. The leader polls for a
+//! while to let the member catch up, and rejects it if it does not respond. Older versions do not
+//! report progress and are not checked.
 
 use std::time::Duration;
 

@@ -1,6 +1,6 @@
-//! The way of an update into the group, and what comes back.
+//! Proposes a dynamic update to the group and returns the result.
 //!
-//! The group may be there or not: DNS starts before it and ends after it. Without it every update is told SERVFAIL.
+//! DNS starts before the group and stops after it. Without the group, updates get SERVFAIL.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,6 +1,6 @@
-//! Chooses the wrong updates that the log and the group are told of.
+//! Rate-limits the logging and auditing of rejected updates.
 //!
-//! Invariant: a flood of wrong updates fills neither the log nor the audit log. Each key has one
+//! Invariant: a flood of rejected updates fills neither the log nor the audit log. Each key has one
 //! record a minute for each response code.
 
 use std::collections::btree_map::{BTreeMap, Entry};

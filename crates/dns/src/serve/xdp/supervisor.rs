@@ -1,4 +1,4 @@
-//! Keeps one interface: attaches the program, starts the workers, watches, and tells how it stands.
+//! Supervises XDP on one interface: attaches the program, starts workers and reports status.
 //!
 //! ```text
 //! prepare ─▶ attach ─▶ serve, and look once a second ─▶ stop: drain, detach

@@ -1,4 +1,4 @@
-//! Views that may follow the one that is served, as far as services make them, and what is signed in them.
+//! Candidate future views of services, and the answers to presign in them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

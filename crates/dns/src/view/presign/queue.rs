@@ -1,12 +1,12 @@
-//! What is to be signed next: what the newest view changed, then everything, one piece at a time.
+//! The presigning queue: recent changes first, then an incremental full pass.
 //!
 //! ```text
-//! a newer view ─▶ zones, names, services that differ ─▶ first of all, before what waits already
-//! new keys, a first view, renewal, too many changes ─▶ a round: zones ▶ names ▶ services, in the order of their names
+//! a newer view ─▶ zones, names, services that differ ─▶ front of the queue
+//! new keys, first view, renewal, too many changes ─▶ full pass: zones ▶ names ▶ services, by name
 //! ```
 //!
-//! A round has no list: it remembers where it is, and goes on from there in whatever view is the newest. So what waits
-//! is bounded by [`MOST_CHANGES`], whatever the size of a view.
+//! A full pass keeps only a cursor into the newest view, so [`MOST_CHANGES`] bounds the queue
+//! regardless of view size.
 
 use std::collections::VecDeque;
 use std::ops::Bound;

@@ -1,4 +1,4 @@
-//! Orders of operators, and actors.
+//! Conversions for operator overrides and actors.
 
 use holdfast_failover::overrides::{Order, Override, Pause, Scope};
 use holdfast_failover::pauses::PausedPart;

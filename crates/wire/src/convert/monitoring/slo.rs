@@ -1,4 +1,4 @@
-//! Objectives: the entries of their ledgers, and all that a snapshot has of them.
+//! Conversions for SLO ledger entries and snapshots.
 
 use std::sync::Arc;
 

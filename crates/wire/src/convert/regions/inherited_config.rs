@@ -1,4 +1,4 @@
-//! What a region group takes over from the global group.
+//! Conversions for the configuration that a region group inherits.
 
 use holdfast_ops::resource::ResourceKey;
 use holdfast_state::regions::inherited_config::{Inheritance, InheritedConfig};

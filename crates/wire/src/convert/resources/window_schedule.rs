@@ -1,4 +1,4 @@
-//! Plans: when declared windows and freezes take place.
+//! Conversions for the schedules of maintenance windows and freezes.
 
 use std::sync::Arc;
 

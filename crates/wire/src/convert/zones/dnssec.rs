@@ -1,4 +1,4 @@
-//! How zones are signed, and the keys that sign them.
+//! Conversions for DNSSEC settings and keys.
 
 use holdfast_types::spec::{Denial, Dnssec, KeyAlgorithm, PropagationDelays};
 use holdfast_types::zone::signing::{Ds, ParentDs, Signing, SigningChange, ZoneKey};

@@ -1,4 +1,4 @@
-//! Zones that are copied from their primaries.
+//! Conversions for secondary zones.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What stands against the next step of a rotation. A member that says nothing is an obstacle.
+//! Conditions that block the next step of a CA rotation, including unresponsive members.
 
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 

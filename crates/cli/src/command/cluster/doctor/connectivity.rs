@@ -1,4 +1,4 @@
-//! Members that run and do not hear each other: the network between them is at fault, and no log names it.
+//! Detects network faults between running members, which no log would show.
 
 use holdfast_wire::pb::v1 as pb;
 

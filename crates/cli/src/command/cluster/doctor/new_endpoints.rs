@@ -1,4 +1,4 @@
-//! Services with endpoints that are so new that nobody can have judged them yet: that is no fault.
+//! Identifies endpoints that are too new to have a verdict, which is not a fault.
 
 use std::collections::BTreeSet;
 

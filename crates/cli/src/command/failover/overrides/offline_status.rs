@@ -1,4 +1,4 @@
-//! Shows the offline orders that agents follow by themselves.
+//! Shows the offline overrides that agents apply locally.
 
 use futures_util::future::join_all;
 use holdfast_failover::overrides::with_ticket;

@@ -1,5 +1,5 @@
-//! How a service stands after an order, or after its end. Whoever orders in the night may have the wrong pool in mind, and what was
-//! drained may not return at once.
+//! Shows a service's status after an override is set or cleared. The operator may have picked the
+//! wrong pool, and a drained endpoint may not return immediately.
 
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;

@@ -1,4 +1,4 @@
-//! What a replay cannot judge, in sentences. People must not take "no move differs" for more than it is.
+//! Caveats of a policy replay, so that "no move differs" is not overinterpreted.
 
 use holdfast_seal::change_secrets;
 use holdfast_state::analysis::policy_replay::{ReplayedPolicy, paired};

@@ -1,4 +1,4 @@
-//! The named places of a report, each with the facts of an incident that fill it, in Markdown.
+//! The placeholders of an incident report, and their Markdown values.
 
 use holdfast_report::markdown_text as plain;
 use holdfast_types::Timestamp;

@@ -1,4 +1,4 @@
-//! Runs for people: lists, one run with its steps, and what a dry run found.
+//! Renders run lists, the steps of a run, and dry-run results.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! What a declaration says and hardly means: it is taken, with a warning that names what to write instead.
+//! Lints for likely mistakes. The declaration is accepted, with a warning that suggests a fix.
 
 mod checks;
 mod journeys;

@@ -1,4 +1,4 @@
-//! What the error of a run says that stopped before its end: what came of each part.
+//! The error for a partially completed apply, with the result of each part.
 
 use holdfast_state::resources::revision::DeclarationKey;
 

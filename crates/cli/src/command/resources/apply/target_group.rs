@@ -1,4 +1,4 @@
-//! Which group takes a document: the owner of its zone, or of the service that it is about.
+//! Selects a document's target group: the owner of its zone or service.
 //!
 //! Kinds that hold in every group go to the global one, unless a document repeats a region's own.
 

@@ -1,4 +1,4 @@
-//! Changes that are taken back unless somebody confirms them: what a command prints about its own.
+//! Output for provisional changes, which are rolled back unless confirmed.
 
 use std::fmt;
 use std::time::Duration;

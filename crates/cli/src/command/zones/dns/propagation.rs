@@ -1,4 +1,4 @@
-//! `holdfast dns propagation …`: what name servers, resolvers and the parent zone say of a name, seen from every agent.
+//! `holdfast dns propagation …`: queries name servers, resolvers and the parent from every agent.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

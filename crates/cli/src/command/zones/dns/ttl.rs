@@ -1,7 +1,7 @@
-//! `holdfast dns ttl …`: a lower TTL for a while, before a change, and the moment from which the change reaches everybody.
+//! `holdfast dns ttl …`: temporarily lowers a TTL and reports when that has taken effect.
 //!
-//! A resolver that was told the old TTL keeps its answer for as long. So the old TTL is over when the last agent began to
-//! tell the new one, and as long again has passed. `lower` asks every agent when that was, and waits until it is over.
+//! Cached answers expire one old TTL after the last agent began serving the new TTL. `lower` gets
+//! that time from every agent and waits for the expiry.
 
 use std::time::Duration;
 

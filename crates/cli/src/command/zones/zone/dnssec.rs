@@ -1,5 +1,5 @@
-//! `holdfast zone dnssec …`: the keys that sign a zone, and their exchange, with a look at the parent before each step
-//! that resolvers could notice.
+//! `holdfast zone dnssec …`: signing keys and rollovers. Checks the parent zone before each step
+//! that is visible to resolvers.
 
 mod parent;
 

@@ -1,4 +1,4 @@
-//! What a zone would collide with in its new group, found before the zone is frozen.
+//! Finds conflicts in a zone's destination group before the zone is frozen.
 
 use std::collections::BTreeSet;
 

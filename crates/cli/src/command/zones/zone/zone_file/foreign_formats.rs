@@ -1,4 +1,4 @@
-//! Files with the records of a zone that are no master files: each has a command that writes one, or JSON that is read.
+//! Zone data that is not a master file: reads JSON, or suggests a command that exports one.
 
 /// Bytes in which a form shows itself.
 const HEAD: usize = 4096;
