@@ -8,11 +8,13 @@ use std::os::unix::fs::PermissionsExt as _;
 use anyhow::{Result, ensure};
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::dns::Answer;
+use holdfast_tests::ear::Ear;
 use holdfast_tests::guide::Guide;
 use holdfast_tests::scenario::{NAME, US};
 use holdfast_tests::{Scene, binary, poll, scenario};
 
 use crate::offline::{prepare, reader, refused};
+use crate::told::listens;
 
 const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/group-panicked.md"));
 const MONITORING: Guide = Guide(include_str!("../../../docs/runbooks/monitoring-stopped.md"));
@@ -132,14 +134,19 @@ fn await_monitoring(scene: &Scene, is_stopped: bool) -> Result<()> {
     })
 }
 
+fn has_heartbeat(receiver: &Ear) -> bool {
+    receiver.heard().iter().any(|request| request.path == "/watchdog")
+}
+
 /// Checks that `doctor`, commands and the watchdog all report the stop.
-fn check_reports(scene: &Scene) -> Result<()> {
+fn check_reports(scene: &Scene, receiver: &Ear) -> Result<()> {
     let [diagnose] = MONITORING.steps(1)?;
     let said = reader(scene).does(&format!("set +e\n{diagnose}\ntrue"))?;
     ensure!(said.contains("monitoring-stopped.md"), "doctor does not report it:\n{said}");
     refused(scene, OPEN_INCIDENT, "monitoring stopped")?;
     scene.cluster.apply(&format!(
-        "apiVersion: holdfast/v1\nkind: Watchdog\nmetadata: {{ name: outside }}\nspec: {{ url: 'https://{US}/' }}\n"
+        "apiVersion: holdfast/v1\nkind: Watchdog\nmetadata: {{ name: outside }}\nspec: {{ url: '{}/watchdog' }}\n",
+        receiver.url()
     ))?;
     poll::until("a leader that withholds its heartbeats", LIMIT, || {
         let log = std::fs::read_to_string(scene.cluster.nodes()[scene.cluster.leader()?].log())?;
@@ -155,10 +162,11 @@ fn failover_continues_after_a_panic_in_monitoring_and_a_restart() -> Result<()> 
         let (eu, us) = (scene.answer_eu(), scene.answer_us());
         break_stage(scene, "alerting")?;
         prepare(scene)?;
+        let receiver = listens(scene, "group_wait: 1s")?;
         scene.eu.kill()?;
         scene.await_everywhere(&us)?;
         await_monitoring(scene, true)?;
-        check_reports(scene)?;
+        check_reports(scene, &receiver)?;
 
         (0..3).try_for_each(|place| scene.cluster.kill9(place))?;
         (0..3).try_for_each(|place| scene.cluster.start_node(place))?;
@@ -173,9 +181,14 @@ fn failover_continues_after_a_panic_in_monitoring_and_a_restart() -> Result<()> 
 
         install_fix(scene)?;
         await_monitoring(scene, true)?;
+        ensure!(!has_heartbeat(&receiver), "stopped monitoring sent a heartbeat");
         let [resume] = MONITORING.steps(3)?;
         reader(scene).does(&resume)?;
         await_monitoring(scene, false)?;
+        poll::until("a heartbeat at the watchdog", LIMIT, || {
+            ensure!(has_heartbeat(&receiver), "none arrived");
+            Ok(())
+        })?;
         reader(scene).does(OPEN_INCIDENT)?;
         reader(scene).does("holdfast audit verify").map(drop)
     })

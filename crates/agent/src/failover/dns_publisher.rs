@@ -42,7 +42,9 @@ pub(crate) fn begin(
     let (views, to, token) = (group.steady_view(), publisher.clone(), tasks.cancel_token());
     tasks.supervise("publish", move || follow(me, to.clone(), views.clone(), token.clone()));
     let (views, to, token) = (group.early_view(), publisher.clone(), tasks.cancel_token());
-    tasks.supervise("publish_early", move || follow(me, to.clone(), views.clone(), token.clone()));
+    tasks.supervise("publish_early", move || {
+        publish_early(me, to.clone(), views.clone(), token.clone())
+    });
     let (views, to, token) = (group.relayed(), publisher.clone(), tasks.cancel_token());
     tasks.supervise("relay", move || follow(me, to.clone(), views.clone(), token.clone()));
     let (told, to, token) = (group.clone(), publisher.clone(), tasks.cancel_token());
@@ -72,6 +74,22 @@ async fn follow(
     if cancel.run_until_cancelled(joined).await.is_some_and(|joined| joined.is_ok()) {
         publisher.follow(views, cancel).await;
     }
+}
+
+/// Publishes each failover. Unlike [`follow`], it keeps no view, because the next may be months away.
+async fn publish_early(
+    me: AgentId,
+    publisher: Publisher,
+    mut views: watch::Receiver<Arc<View>>,
+    cancel: CancellationToken,
+) {
+    while let Some(Ok(())) = cancel.run_until_cancelled(views.changed()).await {
+        let view = views.borrow_and_update().clone();
+        if view.members.contains(&me) {
+            beside_other_tasks(|| publisher.publish_view(&view));
+        }
+    }
+    cancel.cancelled().await;
 }
 
 /// Between two questions whether the group has told all.
@@ -160,5 +178,18 @@ mod tests {
         assert!(!published().await);
         views.send_replace(view(2, me));
         assert!(published().await);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn early_views_need_membership_never_go_back_and_are_not_retained() {
+        let (me, (publisher, answers)) = (AgentId(4), holdfast_dns::channel());
+        let (views, seen) = watch::channel(view(0, me));
+        tokio::spawn(publish_early(me, publisher, seen, CancellationToken::new()));
+        for (index, member, served) in [(1, AgentId(1), None), (3, me, Some(3)), (2, me, Some(3))] {
+            views.send_replace(view(index, member));
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            assert_eq!(answers.current().map(|view| view.position().index), served);
+            assert_eq!(Arc::strong_count(&*views.borrow()), 1);
+        }
     }
 }

@@ -92,6 +92,12 @@ fn paused(body: &pb::SetPauseRequest) -> Result<Command, Refusal> {
 }
 
 fn resumed(body: &pb::EndPauseRequest) -> Result<Command, Refusal> {
+    if body.monitoring {
+        return match body.part {
+            None => Ok(Command::ResumeMonitoring { reason: optional(&body.reason)? }),
+            Some(_) => Err(Refusal::field("part", "it cannot be combined with `monitoring`")),
+        };
+    }
     let proto = body.part.clone().ok_or_else(|| Refusal::field("part", "it is missing"))?;
     Ok(Command::EndPause { part: part(proto)?, reason: optional(&body.reason)? })
 }
@@ -222,10 +228,7 @@ impl OverrideService for Overrides {
         request: Request<pb::ResumeAutomationRequest>,
     ) -> Result<Response<pb::ResumeAutomationResponse>, Status> {
         let call = Call::of(request)?;
-        let command = optional(&call.body.reason).map(|reason| match call.body.monitoring {
-            true => Command::ResumeMonitoring { reason },
-            false => Command::Resume { reason },
-        });
+        let command = optional(&call.body.reason).map(|reason| Command::Resume { reason });
         let id = &call.body.request_id;
         let changed = self.0.try_change(&call, id, command).await;
         let changed =

@@ -171,8 +171,7 @@ async fn every_reason_has_the_same_limit() {
     let mut registry = RegistryServiceClient::new(node.channel().await);
     let pause =
         |reason| pb::PauseAutomationRequest { request_id: id(), reason, lasting_ms: 60_000 };
-    let resume =
-        |reason| pb::ResumeAutomationRequest { request_id: id(), monitoring: false, reason };
+    let resume = |reason| pb::ResumeAutomationRequest { request_id: id(), reason };
     let reason = |length| "é".repeat(length / 2);
     client.pause_automation(pause(reason(LONGEST_REASON))).await.expect("it is not too long");
     let long = || reason(LONGEST_REASON + 2);

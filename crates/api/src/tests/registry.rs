@@ -230,8 +230,7 @@ async fn orders_are_listed_until_they_are_cleared() {
 
     let clear = pb::ClearOverrideRequest { request_id: id(), id: set.id, reason: String::new() };
     client.clear_override(clear).await.expect("it is in force");
-    let resume =
-        pb::ResumeAutomationRequest { request_id: id(), monitoring: false, reason: String::new() };
+    let resume = pb::ResumeAutomationRequest { request_id: id(), reason: String::new() };
     client.resume_automation(resume).await.expect("it is paused");
     let list = client.list_overrides(pb::ListOverridesRequest::default()).await.expect("a list");
     let list = list.into_inner();
@@ -274,14 +273,16 @@ async fn an_order_is_previewed_and_a_service_paused_by_itself() {
     assert_eq!((list.pause, list.pauses.len()), (None, 1));
     let pause = list.pauses[0].pause.clone().expect("it is told");
     assert_eq!((pause.ticket.as_str(), pause.expires_at_ms), ("OPS-7", paused.expires_at_ms));
-    let all =
-        pb::ResumeAutomationRequest { request_id: id(), monitoring: false, reason: String::new() };
+    let all = pb::ResumeAutomationRequest { request_id: id(), reason: String::new() };
     let refused = client.resume_automation(all).await.expect_err("only the service is paused");
     let expected = "the cluster as a whole is not paused; \
         end a pause that is in force: `holdfast resume --service shop`";
     assert_eq!(refused.message(), expected);
     let end =
         pb::EndPauseRequest { request_id: id(), part, reason: String::new(), ..Default::default() };
+    let both = pb::EndPauseRequest { request_id: id(), monitoring: true, ..end.clone() };
+    let refused = client.end_pause(both).await.expect_err("it is ambiguous");
+    assert!(refused.message().contains("cannot be combined"), "{refused}");
     client.end_pause(end).await.expect("it is paused");
 }
 

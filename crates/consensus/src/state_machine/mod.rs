@@ -69,7 +69,7 @@ struct Shared {
     /// proposal asks for it, and must not wait for what is being applied.
     witnessed: Mutex<Option<(Timestamp, Instant)>>,
     view: watch::Sender<Arc<View>>,
-    /// The view of the last entry that moved traffic, from before monitoring ran.
+    /// Wakes its receivers only when an entry moves traffic, before monitoring runs.
     early_view: watch::Sender<Arc<View>>,
     monitoring_panics: watch::Sender<MonitoringPanics>,
     progress: watch::Sender<Progress>,
@@ -364,6 +364,13 @@ impl StateMachine {
         let Some((view, progress)) = built.ok().filter(|_| !is_lost) else {
             return Err(Error::other("there is no state to publish after a panic"));
         };
+        // Otherwise the state of the last failover would stay in memory until the next one.
+        self.0.early_view.send_if_modified(|early| {
+            if early.answers.index <= view.answers.index {
+                *early = Arc::clone(&view);
+            }
+            false
+        });
         self.0.view.send_if_modified(|published| {
             *published = view;
             false

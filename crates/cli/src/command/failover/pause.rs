@@ -116,14 +116,15 @@ pub(crate) async fn resume(args: ResumeArgs, session: &Session) -> Outcome {
     let part = args.part.to_proto();
     let what =
         if args.monitoring { "monitoring".into() } else { humanize::paused_part(part.as_ref()) };
-    let (data, index) = if part.is_some() {
-        let message = pb::EndPauseRequest { request_id, part, reason, ..Default::default() };
+    let (data, index) = if part.is_some() || args.monitoring {
+        let monitoring = args.monitoring;
+        let message =
+            pb::EndPauseRequest { request_id, part, reason, monitoring, ..Default::default() };
         let answer =
             rpc!(client.call(format!("resume {what}")), overrides.end_pause(message)).await?;
         (json::of(&answer), answer.index)
     } else {
-        let message =
-            pb::ResumeAutomationRequest { request_id, reason, monitoring: args.monitoring };
+        let message = pb::ResumeAutomationRequest { request_id, reason };
         let answer =
             rpc!(client.call("resume automation"), overrides.resume_automation(message)).await?;
         (json::of(&answer), answer.index)
