@@ -14,7 +14,7 @@
 //! ```
 //!
 //! Waiting is always for a condition, with a deadline ([`poll`]). Everything that is started ends with its handle.
-//! Only [`holdfast_core`] and [`holdfast_wire`] are used of the workspace, and of `holdfast_audit` what proves exported
+//! Only the state machine's crates and [`holdfast_wire`] are used of the workspace, and of `holdfast_audit` what proves exported
 //! records: the product is what runs in the processes.
 
 pub mod abuse;

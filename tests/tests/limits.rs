@@ -24,7 +24,6 @@ const DRILL: &str = "ops/src/resource/drill.rs";
 const DRILL_RUN: &str = "state/src/recovery/drill.rs";
 const ZONE: &str = "types/src/spec/zone.rs";
 const REVISION: &str = "state/src/resources/revision.rs";
-const APPLY: &str = "state/src/validate";
 const INCIDENT: &str = "ops/src/incident";
 const BALLOT: &str = "failover/src/vote_signature.rs";
 const VOTES: &str = "cli/src/command/audit/votes.rs";
@@ -359,7 +358,7 @@ const ROWS: &[(&str, &[Value])] = &[
         "changes of verdicts, and of answers, in the strips of a service",
         &[("cli/src/command/ui/facts.rs", "MOST_RECORDS", "")],
     ),
-    ("services", &[(APPLY, "service.rs/MAX_SERVICES", "")]),
+    ("services", &[("state/src/failover/commands/apply_service.rs", "MAX_SERVICES", "")]),
     (
         "bytes of a moving zone with its services",
         &[("state/src/regions/registry.rs", "MOST_BYTES", "")],
@@ -373,7 +372,7 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("state/src/regions/ownership/heritage_room.rs", "MOST_BYTES", "")],
     ),
     ("apexes that have ever moved", &[("state/src/regions/registry.rs", "MOST_OWNERS", "")]),
-    ("zones", &[(APPLY, "zone.rs/MAX_ZONES", "")]),
+    ("zones", &[("state/src/zones/apply_zone.rs", "MAX_ZONES", "")]),
     ("members", &[("state/src/cluster/membership.rs", "MAX_MEMBERS", "")]),
     ("TSIG keys", &[("types/src/zone/tsig.rs", "MAX_KEYS", "")]),
     (
@@ -381,7 +380,7 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("ops/src/resource/mod.rs", "LIMIT", "")],
     ),
     ("pauses of regions and services", &[("failover/src/pauses.rs", "MOST_PAUSES", "")]),
-    ("overrides in force", &[(APPLY, "set_override.rs/MAX_OVERRIDES", "")]),
+    ("overrides in force", &[("state/src/failover/commands/set_override.rs", "MAX_OVERRIDES", "")]),
     ("alerts", &[("ops/src/alert/mod.rs", "MOST", "")]),
     ("notifications that wait", &[("ops/src/alert/outbox.rs", "MOST", "")]),
     ("bytes of a pattern", &[("ops/src/alert/pattern.rs", "LONGEST", "")]),
@@ -427,14 +426,14 @@ const ROWS: &[(&str, &[Value])] = &[
         "records in the timeline of an incident",
         &[("api/src/monitoring/incidents.rs", "MOST_RECORDS", "")],
     ),
-    ("changes from outside", &[(INCIDENT, "outside.rs/MOST", "")]),
+    ("changes from outside", &[(INCIDENT, "external_change.rs/MOST", "")]),
     ("bytes of a text about such a change", &[(INCIDENT, "mod.rs/LONGEST_LINE", "")]),
-    ("bytes of the link of such a change", &[(INCIDENT, "outside.rs/LONGEST_LINK", "")]),
+    ("bytes of the link of such a change", &[(INCIDENT, "external_change.rs/LONGEST_LINK", "")]),
     (
         "change events and follow-ups that wait for one receiver",
         &[("ops/src/alert/change_notice.rs", "MOST_CHANGES", "")],
     ),
-    ("duration of an order", &[(APPLY, "mod.rs/LONGEST_ORDER", "")]),
+    ("duration of an order", &[("state/src/validate.rs", "LONGEST_ORDER", "")]),
     ("endpoints of a service", &[(SERVICE, "MAX_ENDPOINTS", "")]),
     ("pools of a service", &[(SERVICE, "MAX_POOLS", "")]),
     ("lease of an exclusive service", &[("types/src/spec/exclusive.rs", "LONGEST_LEASE", "")]),

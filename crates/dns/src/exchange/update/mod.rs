@@ -4,7 +4,7 @@
 //! message ─▶ signature (transfer) ─▶ read ─▶ possible? ─▶ Agreement ══▶ the leader's log ═▶ reply
 //! ```
 //!
-//! An update without a key, or with a malformed message, is refused here. `holdfast_core` decides
+//! An update without a key, or with a malformed message, is refused here. `holdfast_state` decides
 //! everything else when it applies the log entry, so all agents decide alike. A retransmission has
 //! the same MAC and so the same request id, and gets the same answer.
 //!
