@@ -1,7 +1,6 @@
 //! Names, identifiers, service and zone declarations, and the storage format.
 //!
-//! Every other crate builds on these types. The crate is `no_std`: it has no clock, I/O, randomness
-//! or hash-ordered iteration.
+//! The crate is `no_std`: it has no clock, I/O, randomness or hash-ordered iteration.
 #![no_std]
 #![warn(missing_docs)]
 

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 
 use crate::access::certificate_reload::CertificateReloader;
 use crate::context::tasks::Tasks;
-use crate::replace_files;
+use holdfast_host::replace_files;
 
 /// Longest pause between two looks, after which a write that failed is tried again.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

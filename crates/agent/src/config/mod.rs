@@ -95,7 +95,7 @@ pub struct AgentConfig {
     /// Whose orders it follows without a quorum.
     pub offline_keys: Vec<holdfast_wire::offline_key::OfflinePublicKey>,
     /// What the demo keeps it from reaching; no file sets it.
-    pub barrier: Option<crate::Barrier>,
+    pub barrier: Option<fake_partition::Barrier>,
     /// How the group began, if this is the configuration of a region tier; no file sets it.
     pub founding: Option<holdfast_consensus::Founding>,
 }

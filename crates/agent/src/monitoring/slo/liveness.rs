@@ -27,6 +27,7 @@ fn is_due(group: &Group) -> bool {
     let leads = is_leader(group);
     let view = group.view().borrow().clone();
     leads
+        && view.monitoring_stopped.is_none()
         && Command::KeepWatch.needed_version() <= view.answers.logic_version
         && view.objectives.values().any(|objective| !objective.terms.indicator.has_events())
 }

@@ -68,7 +68,8 @@ impl PrometheusPoller {
 
     fn look(&self) {
         let status = self.group.status().borrow().clone();
-        if status.role != RaftRole::Leader {
+        let is_stopped = self.group.view().borrow().monitoring_stopped.is_some();
+        if status.role != RaftRole::Leader || is_stopped {
             return self.indicators.turns().step_down();
         }
         let view = self.group.view().borrow().clone();

@@ -13,8 +13,8 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
 use super::message::{Message, PAGE};
-use crate::context::data_dir_lock::released;
 use super::*;
+use crate::context::data_dir_lock::released;
 
 /// Far longer than anything here takes.
 const PATIENCE: Duration = Duration::from_secs(20);
