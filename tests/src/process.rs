@@ -7,6 +7,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, bail};
+use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::poll;
@@ -79,6 +80,16 @@ impl Drop for Process {
         // It may have ended by itself; there is nothing to do about a process that cannot be killed.
         drop(self.child.kill());
         drop(self.child.wait());
+    }
+}
+
+/// Reads a file under `/proc`. Returns `None` if its process or thread has exited.
+pub fn read_proc(path: &Path) -> Result<Option<String>> {
+    match std::fs::read_to_string(path) {
+        Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOENT | Errno::SRCH)) => {
+            Ok(None)
+        }
+        read => Ok(Some(read?)),
     }
 }
 

@@ -211,7 +211,7 @@ fn what_is_not_there_and_what_has_no_effect_is_told_with_the_next_step() {
 fn an_agent_without_the_clusters_state_is_passed_over_and_says_what_it_lacks() {
     let (sandbox, _agent) = start();
     sandbox.printed("ca issue agent a2 --address 127.0.0.1", "table");
-    let [peer, api] = [free(), free()].map(|port| port.local_addr().expect("bound").to_string());
+    let [peer, api] = [free(), free()].map(|address| address.to_string());
     write(&sandbox, "a2.toml", &STRANGER.replace("{peer}", &peer).replace("{api}", &api));
     let context = std::fs::read_to_string(sandbox.dir.path().join("context.toml")).expect("text");
     let first = format!("endpoints = [\"{api}\", ");

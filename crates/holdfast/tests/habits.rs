@@ -81,7 +81,7 @@ fn half() -> Sandbox {
     let sandbox = Sandbox::prepared();
     let file = sandbox.dir.path().join("a1.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");
-    let [peer, api] = [free(), free()].map(|port| port.local_addr().expect("bound"));
+    let (peer, api) = (free(), free());
     let second =
         format!("{{ name = \"a2\", region = \"us\", peer = \"{peer}\", api = \"{api}\" }}");
     let both = text.replacen(" }]", &format!(" }}, {second}]"), 1);

@@ -6,6 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail, ensure};
 
+use crate::process::read_proc;
+
 /// A period of the kernel's accounting, in microseconds.
 const PERIOD_US: u32 = 100_000;
 
@@ -51,7 +53,7 @@ fn threads_of(pid: u32, named: &str) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for thread in std::fs::read_dir(format!("/proc/{pid}/task"))? {
         let thread = thread?;
-        if std::fs::read_to_string(thread.path().join("comm"))?.starts_with(named) {
+        if read_proc(&thread.path().join("comm"))?.is_some_and(|name| name.starts_with(named)) {
             found.push(thread.file_name().to_string_lossy().into_owned());
         }
     }

@@ -7,7 +7,7 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use holdfast_tests::cluster::{HTTP, LIMIT};
-use holdfast_tests::process::{must, run};
+use holdfast_tests::process::{must, read_proc, run};
 use holdfast_tests::scenario::NAME;
 use holdfast_tests::{Scene, poll, scenario, workspace};
 
@@ -123,7 +123,7 @@ fn every_thread_is_nobodys(scene: &Scene) -> Result<()> {
     let tasks = format!("/proc/{}/task", scene.cluster.nodes()[0].pid()?);
     let mut names = BTreeSet::new();
     for task in std::fs::read_dir(&tasks).context(tasks)? {
-        let status = std::fs::read_to_string(task?.path().join("status"))?;
+        let Some(status) = read_proc(&task?.path().join("status"))? else { continue };
         for line in status.lines() {
             let Some((key, value)) = line.split_once(':') else { continue };
             let mut values = value.split_whitespace();

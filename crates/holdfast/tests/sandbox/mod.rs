@@ -1,6 +1,8 @@
 //! The binary with an agent of its own on loopback, and the files that both read.
 
 use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net as unix;
 use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
@@ -62,8 +64,7 @@ pub(crate) struct Sandbox {
 
 impl Sandbox {
     pub(crate) fn new() -> Self {
-        let held = ["{peer}", "{api}", "{dns}", "{http}"].map(|name| (name, free()));
-        let ports = held.each_ref().map(|(name, port)| (*name, port.local_addr().expect("bound")));
+        let ports = ["{peer}", "{api}", "{dns}", "{http}"].map(|name| (name, free()));
         let sandbox = Self { dir: tempfile::tempdir().expect("a directory"), http: ports[3].1 };
         let more = DECLARED.replace("/healthz", "/readyz");
         for (file, text) in [
@@ -155,9 +156,19 @@ impl Drop for Agent {
     }
 }
 
-/// A port of loopback that is free over TCP and UDP, as long as it is held.
-pub(crate) fn free() -> TcpListener {
-    let port = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let address = port.local_addr().expect("it is bound");
-    if UdpSocket::bind(address).is_ok() { port } else { free() }
+/// Reserves a loopback port that is free over TCP and UDP, until this process ends.
+///
+/// An abstract socket named after the port keeps other tests, in any process, from choosing it.
+pub(crate) fn free() -> SocketAddr {
+    let reserve = |port: u16| {
+        let name = unix::SocketAddr::from_abstract_name(format!("holdfast-test-{port}")).ok()?;
+        let lock = unix::UnixDatagram::bind_addr(&name).ok()?;
+        let address = SocketAddr::from(([127, 0, 0, 1], port));
+        TcpListener::bind(address).ok()?;
+        UdpSocket::bind(address).ok()?;
+        std::mem::forget(lock);
+        Some(address)
+    };
+    // Below Linux's ephemeral range, from which any other socket could be assigned the port.
+    (20_000..32_768).find_map(reserve).expect("a free port")
 }
