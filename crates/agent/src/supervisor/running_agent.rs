@@ -254,24 +254,30 @@ impl RunningAgent {
         let cast = ObserverParts { probing, hub, heartbeats, peers };
         agent.begin_observing(config, &cast, seams.certificate, &seams.clock);
         agent.begin_duties(cast, id);
-        dns_publisher::begin(
-            &agent.tasks,
-            id,
-            &agent.group,
-            &seams.publisher,
-            &config.node.data_dir,
-        );
-        crate::failover::stale_answers::begin(&agent.tasks, &agent.group, config, &seams.publisher);
-        let context = agent.context();
-        LeaseRenewer::begin(&context, config, seams.publisher, seams.clock);
-        crate::failover::endpoint_resolver::begin(&agent.tasks, &agent.group, id, seams.prober);
-        crate::cluster::member_roles::begin(&agent.tasks, &agent.group, config);
-        crate::regions::zone_migration::begin(&context, config);
-        agent.begin_feed(config);
-        crate::regions::config_sync::begin(&context, config);
-        agent.begin_forming(config);
-        agent.enter(&config.node.region);
+        agent.begin_features(config, seams.publisher, seams.clock, seams.prober);
         Ok(agent)
+    }
+
+    /// Starts DNS publishing, leases, and the tasks that join this agent to its cluster and region.
+    fn begin_features(
+        &self,
+        config: &AgentConfig,
+        publisher: Publisher,
+        clock: Arc<dyn Clock>,
+        prober: Arc<dyn Prober>,
+    ) {
+        let id = config.node.id;
+        dns_publisher::begin(&self.tasks, id, &self.group, &publisher, &config.node.data_dir);
+        crate::failover::stale_answers::begin(&self.tasks, &self.group, config, &publisher);
+        let context = self.context();
+        LeaseRenewer::begin(&context, config, publisher, clock);
+        crate::failover::endpoint_resolver::begin(&self.tasks, &self.group, id, prober);
+        crate::cluster::member_roles::begin(&self.tasks, &self.group, config);
+        crate::regions::zone_migration::begin(&context, config);
+        self.begin_feed(config);
+        crate::regions::config_sync::begin(&context, config);
+        self.begin_forming(config);
+        self.enter(&config.node.region);
     }
 
     /// Returns the handles that features need to start their tasks.

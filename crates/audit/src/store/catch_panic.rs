@@ -94,7 +94,7 @@ mod tests {
     #[test]
     fn a_panic_becomes_a_text_with_its_place() {
         let told = caught(|| panic!("the disk fails")).map(|()| "nothing").expect_err("it panics");
-        assert!(told.starts_with("the disk fails (") && told.contains("caught.rs:"), "{told}");
+        assert!(told.starts_with("the disk fails (") && told.contains("catch_panic.rs:"), "{told}");
         assert_eq!(caught(|| 7), Ok(7));
     }
 

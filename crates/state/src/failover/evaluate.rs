@@ -100,6 +100,7 @@ impl State {
             let held = service.blocked.as_ref().filter(|_| is_approved);
             let approved = held.and_then(|blocked| service.selection.destination(&blocked.wanted));
             let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
+            let guide = service.guide(version);
             let decision = decide(&Inputs {
                 spec: &service.spec,
                 declared: touch == Touch::Declared,
@@ -122,13 +123,7 @@ impl State {
                     group_full_until,
                     held_pools: &covered.held,
                 },
-                guide: SelectionConstraints {
-                    hold,
-                    stays,
-                    approved,
-                    room,
-                    ..service.guide(version)
-                },
+                guide: SelectionConstraints { hold, stays, approved, room, ..guide },
             });
             (service.with_role_cause(decision), footings)
         });

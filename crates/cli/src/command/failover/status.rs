@@ -14,6 +14,7 @@ use holdfast_ops::alert::Matcher;
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
+use super::overrides::offline_status;
 use crate::client::{Client, status};
 use crate::command::monitoring::alert::unheard;
 use crate::command::monitoring::incident;
@@ -257,8 +258,7 @@ fn warnings(
     }
     warnings.extend(cluster.and_then(overdue));
     warnings.extend(answer.lockdown.iter().map(crate::command::access::elevation::warning));
-    warnings
-        .extend(super::overrides::offline_status::warnings(&answer.node, &answer.offline_orders));
+    warnings.extend(offline_status::warnings(&answer.node, &answer.offline_orders));
     warnings.extend(cluster.and_then(crate::placement::weakness));
     warnings.extend(refused(answer));
     warnings.extend(plan::open_lines(&answer.runs));

@@ -81,7 +81,7 @@ impl State {
             }
             if dry.problem.is_none() && !(target.ungraceful && step.ungraceful == Ungraceful::Skip)
             {
-                let held = self.would_hold(run, step, *id, *target, service).err();
+                let held = self.would_hold(run, step, id, target, service).err();
                 dry.problem = held.map(|problem| format!("{id}: {problem}"));
             }
         }
