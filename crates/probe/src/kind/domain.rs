@@ -30,8 +30,8 @@ const DAY_MS: u64 = 86_400_000;
 /// What checks need of a document. A domain that the server does not know has neither part.
 #[derive(Default)]
 pub(crate) struct Document {
-    /// Of a domain: `Some` if it is registered, with its expiration if that is published.
-    registration: Option<Option<Timestamp>>,
+    /// Of a domain: `Some` if it is registered, with its expiration or what was published instead.
+    registration: Option<Result<Timestamp, String>>,
     /// Of the list of servers: domain suffixes with their base URLs.
     servers: Vec<(DnsName, String)>,
 }
@@ -45,9 +45,10 @@ pub(crate) async fn probe(course: &mut ProbeContext<'_>, check: &DomainCheck) ->
     let names = std::iter::successors(Some(check.domain.clone()), DnsName::parent);
     for name in names.take_while(|name| name.parent().is_some_and(|parent| !parent.is_root())) {
         let url = format!("{}/domain/{name}", server.trim_end_matches('/'));
-        let Some(expiration) = document(course, check, &url).await?.registration else { continue };
-        let expiration = expiration.ok_or_else(|| {
-            dependency_failed(format!("the registry of {name} publishes no expiration date"))
+        let registration = document(course, check, &url).await?.registration.clone();
+        let Some(expiration) = registration else { continue };
+        let expiration = expiration.map_err(|what| {
+            dependency_failed(format!("the registry of {name} publishes {what}"))
         })?;
         course.trace.enter(Phase::Assert);
         course.trace.note(|| format!("{name} is registered until {expiration}"));
@@ -136,9 +137,15 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-fn expiration(domain: &Value) -> Option<Timestamp> {
-    let event = items(&domain["events"]).find(|event| event["eventAction"] == "expiration")?;
-    event["eventDate"].as_str()?.parse().ok()
+/// Returns the expiration of a domain. Errors: what the registry publishes instead.
+fn expiration(domain: &Value) -> Result<Timestamp, String> {
+    let event = items(&domain["events"]).find(|event| event["eventAction"] == "expiration");
+    let date = event.map(|event| &event["eventDate"]).filter(|date| !date.is_null());
+    let date = date.ok_or("no expiration date")?;
+    date.as_str().and_then(|text| text.parse().ok()).ok_or_else(|| {
+        let start: String = date.to_string().chars().take(40).collect();
+        format!("an invalid expiration date: {start}")
+    })
 }
 
 /// Reads `services`, in which each entry has a list of suffixes and a list of URLs.

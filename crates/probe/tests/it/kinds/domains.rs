@@ -30,6 +30,10 @@ async fn registry(requests: Arc<AtomicUsize>) -> SocketAddr {
                 text(200, &domain(json!([registered, expires])))
             }
             ("undated.test", _) => text(200, &domain(json!([]))),
+            ("garbled.test", _) => {
+                let expires = json!({ "eventAction": "expiration", "eventDate": "31/12/2030" });
+                text(200, &domain(json!([expires])))
+            }
             ("limited.test", _) => text(429, "{}"),
             _ => text(404, r#"{"errorCode":404}"#),
         }
@@ -61,6 +65,19 @@ async fn only_the_registry_fails_a_domain_check() {
     ] {
         let report = probe(ENDPOINT, domain(name, url), AMPLE).await;
         assert_eq!(found(&report), want, "{name} at {url}: {report:#?}");
+    }
+}
+
+#[tokio::test]
+async fn an_invalid_date_is_not_reported_as_a_missing_one() {
+    let rdap = format!("http://{}/rdap/", registry(Arc::default()).await);
+    for (name, want) in [
+        ("undated.test", "publishes no expiration date"),
+        ("garbled.test", r#"publishes an invalid expiration date: "31/12/2030""#),
+    ] {
+        let report = probe(ENDPOINT, domain(name, &rdap), AMPLE).await;
+        let Finding::Abstain(why) = &report.sample.finding else { panic!("{report:#?}") };
+        assert!(why.detail.contains(want), "{}", why.detail);
     }
 }
 

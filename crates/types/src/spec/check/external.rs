@@ -99,6 +99,33 @@ impl DomainCheck {
             return Err(spec_error(field("domain"), problem));
         }
         self.rdap.iter().try_for_each(|url| validate_url(field("rdap"), url))?;
+        if self.rdap.as_ref().is_some_and(|url| url.contains(['?', '#'])) {
+            let problem = "a query or fragment is not allowed, because /domain/NAME is appended \
+                to a base URL; remove everything from the ? or # on";
+            return Err(spec_error(field("rdap"), problem));
+        }
         self.tls.iter().try_for_each(|tls| tls.validate(field))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_rdap_url_has_no_query_or_fragment() {
+        let validated = |url: &str| {
+            let domain = DnsName::new("example.test").expect("a name");
+            let check = DomainCheck { domain, min_days_left: 1, rdap: Some(url.into()), tls: None };
+            check.validate(&|key: &str| format!("checks[d].{key}"))
+        };
+        for url in ["https://rdap.test/v1/", "https://rdap.test/dns.json"] {
+            assert!(validated(url).is_ok(), "{url}");
+        }
+        for url in ["https://rdap.test?a=1", "https://rdap.test/#a", "http://a.test/dns.json?"] {
+            let error = validated(url).expect_err(url);
+            assert_eq!(error.field, "checks[d].rdap");
+            assert!(error.problem.starts_with("a query or fragment is not allowed"), "{url}");
+        }
     }
 }
