@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use holdfast_types::spec::{BodyExpectation, Check, DialogueAction, HttpCheck};
 
 use crate::assertions::is_pattern;
+use crate::placeholders::substitute;
 
 /// Most bytes of a field with its values.
 const LONGEST: usize = 2 * Check::MAX_BLOB;
@@ -65,11 +66,6 @@ impl std::fmt::Display for TemplateError {
     }
 }
 
-/// Returns `true` for `1` to `9`, which in a dialogue refer to the groups of a match.
-pub(crate) fn is_group(name: &str) -> bool {
-    matches!(name.as_bytes(), [b'1'..=b'9'])
-}
-
 /// Returns the request with the values of its variables.
 pub(crate) fn render(
     template: &HttpCheck,
@@ -117,17 +113,11 @@ fn escape_in_body(request: &HttpCheck) -> Escape {
 
 fn fill(
     field: &str,
-    mut template: &[u8],
+    template: &[u8],
     escape: Escape,
     variables: &Variables,
 ) -> Result<Vec<u8>, TemplateError> {
-    let mut filled = Vec::with_capacity(template.len());
-    while let [byte, rest @ ..] = template {
-        let Some((name, after)) = reference(template) else {
-            filled.push(*byte);
-            template = rest;
-            continue;
-        };
+    substitute(template, |name, filled| {
         let error = |problem| TemplateError { field: field.into(), variable: name.into(), problem };
         let value = variables.get(name).ok_or_else(|| error(None))?;
         if field == "path" && matches!(value.as_str(), "" | "." | "..") {
@@ -140,18 +130,8 @@ fn fill(
         if filled.len() > LONGEST {
             return Err(error(Some("makes this longer than 128 KiB")));
         }
-        template = after;
-    }
-    Ok(filled)
-}
-
-/// Returns the name in the reference with which a text starts, and the text after it.
-fn reference(text: &[u8]) -> Option<(&str, &[u8])> {
-    let text = text.strip_prefix(b"{{")?.trim_ascii_start();
-    let is_legal = |byte: &&u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_');
-    let (name, rest) = text.split_at(text.iter().take_while(is_legal).count());
-    let name = str::from_utf8(name).ok().filter(|name| !name.is_empty() && !is_group(name))?;
-    Some((name, rest.trim_ascii_start().strip_prefix(b"}}")?))
+        Ok(())
+    })
 }
 
 #[cfg(test)]

@@ -6,7 +6,8 @@ use holdfast_types::spec::{
 
 use super::{Judged, Problem, by_itself, has_body, problem, with};
 use crate::expect::Patterns;
-use crate::template::{Variables, is_group, render};
+use crate::placeholders::is_group;
+use crate::template::{Variables, render};
 
 /// A value that is valid in every place, even as a number.
 const STAND_IN: &str = "1";
