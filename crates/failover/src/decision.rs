@@ -58,6 +58,15 @@ pub struct FamilyAnswer {
     pub basis: Basis,
 }
 
+/// The move that one approval permits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ApprovedMove<'a> {
+    /// Destination of the move.
+    pub pool: &'a PoolName,
+    /// Address family that moves alone; `None` if the serving pool changes.
+    pub family: Option<AddressFamily>,
+}
+
 impl FamilyAnswer {
     /// Returns `true` if a served endpoint may appear in the answers of a family.
     pub fn permits(&self, one: &Served, family: AddressFamily) -> bool {
@@ -105,6 +114,13 @@ impl Selection {
     /// Returns the pool that an operator names to approve a change.
     pub fn destination<'a>(&'a self, to: &'a Self) -> Option<&'a PoolName> {
         self.pool_move(to).map_or(to.active.as_ref(), |[_, destination]| destination)
+    }
+
+    /// Returns what an approval of a change permits.
+    pub fn approval<'a>(&'a self, to: &'a Self) -> Option<ApprovedMove<'a>> {
+        let is_partial = self.active == to.active && self.pool_move(to).is_some();
+        let separate = to.family.as_ref().or(self.family.as_ref()).filter(|_| is_partial);
+        Some(ApprovedMove { pool: self.destination(to)?, family: separate.map(|it| it.family) })
     }
 
     /// Returns the served endpoints whose clients a move between pools leads away.

@@ -142,7 +142,7 @@ impl Selector<'_> {
         self.place_family(next, true);
         // The capacity gate sees one pool of a move. The family follows in a move of its own.
         if (&next.active, &next.detour) != (&before.0, &before.1)
-            && of(&next.family_pool).is_some_and(|pool| self.awaits_approval(pool))
+            && of(&next.family_pool).is_some_and(|pool| self.needs_approval(pool))
         {
             next.family_pool = None;
         }

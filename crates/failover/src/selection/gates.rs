@@ -45,12 +45,23 @@ impl Selector<'_> {
         brakes.group_full_until.map(|until| (BlockReason::GroupBudget, Some(until)))
     }
 
-    /// Checks that a move stays in its region, if the service asks for that and nobody approved it.
-    pub(super) fn region_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
+    /// Checks the brakes that an approval lifts, unless this very move is approved.
+    pub(super) fn approval_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
+        let guide = &self.inputs.guide;
+        // Unlike `reach`, this also counts the move after an outage.
+        if from.pool_move(to).is_none()
+            || guide.approved.is_some_and(|approved| from.approval(to) == Some(approved))
+        {
+            return None;
+        }
+        guide.hold.or_else(|| self.region_gate(from, to)).or_else(|| self.capacity_gate(from, to))
+    }
+
+    /// Checks that a move stays in its region, if the service asks for that.
+    fn region_gate(&self, from: &Selection, to: &Selection) -> Option<Held> {
         // An address family may always return to the serving pool.
         let [from, to] = from.pool_move(to).filter(|[_, to]| *to != from.active.as_ref())?;
-        let is_held = self.inputs.spec.forbids_move(from, to) && self.inputs.guide.approved != to;
-        is_held.then_some((BlockReason::CrossRegion, None))
+        self.inputs.spec.forbids_move(from, to).then_some((BlockReason::CrossRegion, None))
     }
 
     /// Checks the group's brakes on removals, for a step of this decision.

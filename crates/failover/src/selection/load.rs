@@ -78,19 +78,14 @@ impl Selector<'_> {
         let [_, next] = from.pool_move(to).filter(|[_, next]| *next != from.active.as_ref())?;
         let ipv4 = from.separate(AddressFamily::Ipv4).filter(|_| from.active == to.active);
         let is_refused = from.refused || ipv4.is_some_and(|it| it.endpoints.is_empty());
-        let is_held = !is_refused && self.awaits_approval(self.pool(next?)?);
+        let is_held = !is_refused && self.needs_approval(self.pool(next?)?);
         is_held.then_some((BlockReason::Capacity, None))
-    }
-
-    /// Returns `true` if a move to a pool needs an approval that it has not got.
-    pub(super) fn awaits_approval(&self, pool: &Pool) -> bool {
-        self.inputs.guide.approved != Some(&pool.name) && self.needs_approval(pool)
     }
 
     /// Returns `true` for a standby without headroom, which is no improvement on a pool that has it.
     pub(super) fn is_skipped(&self, pool: &Pool, serving: &Pool) -> bool {
         let is_standby = self.pools.iter().any(|other| self.is_better(other, pool));
-        is_standby && self.awaits_approval(pool) && !self.needs_approval(serving)
+        is_standby && self.needs_approval(pool) && !self.needs_approval(serving)
     }
 
     /// Returns `true` if a pool lacks headroom, and the service asks for an approval then.

@@ -56,7 +56,7 @@ use holdfast_types::id::{EndpointName, OverrideId, PoolName};
 use holdfast_types::spec::Service;
 use holdfast_types::time::Timestamp;
 
-use crate::decision::{BlockReason, Cause, Footing, Selection, Served, Step};
+use crate::decision::{ApprovedMove, BlockReason, Cause, Footing, Selection, Served, Step};
 use crate::quorum::Verdict;
 use crate::removals::RemovalRoom;
 pub use departures::Departures;
@@ -144,8 +144,8 @@ pub struct SelectionConstraints<'a> {
     pub hold: Option<(BlockReason, Option<Timestamp>)>,
     /// `true` if `fail_open` serves only the pool in charge, because others choose the next one.
     pub stays: bool,
-    /// Pool to which an operator has approved a move.
-    pub approved: Option<&'a PoolName>,
+    /// Move that an operator has approved. It passes `hold` and the region and capacity gates.
+    pub approved: Option<ApprovedMove<'a>>,
     /// Room that the brakes on removals leave; `None` if they set no limit.
     pub room: Option<RemovalRoom>,
     /// Endpoints that only a manual failover drains; they serve before other drained endpoints.
@@ -294,10 +294,7 @@ impl Selector<'_> {
             }
             _ => cause,
         });
-        // After an outage too, which `reach` does not count as a move.
-        let hold = self.inputs.guide.hold.filter(|_| course.selection.pool_move(&wanted).is_some());
-        let held = gate(reach).or(hold).or_else(|| self.region_gate(&course.selection, &wanted));
-        let held = held.or_else(|| self.capacity_gate(&course.selection, &wanted));
+        let held = gate(reach).or_else(|| self.approval_gate(&course.selection, &wanted));
         match held.or_else(|| self.removal_gate(&course.selection, &wanted)) {
             Some((reason, until)) => {
                 if self.inputs.departures.is_some() {

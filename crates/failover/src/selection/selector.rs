@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use holdfast_types::id::{EndpointName, OverrideId, PoolName};
-use holdfast_types::spec::{Endpoint, Pool};
+use holdfast_types::spec::{Endpoint, Pool, WithoutHeadroom};
 
 use super::families::{Families, can_diverge};
 use super::{Admission, Automatic, Inputs};
@@ -44,6 +44,8 @@ pub(super) struct Selector<'a> {
     pub(super) pin: Option<(&'a Pool, OverrideId)>,
     /// Pools by rank, the preferred first.
     pub(super) pools: Vec<&'a Pool>,
+    /// Pools in the order of [`Self::candidates`], if the service's rules can change that order.
+    reordered: Option<Vec<&'a Pool>>,
     /// Address families of the endpoints, if one can fail by itself.
     pub(super) families: Option<Families<'a>>,
     /// Endpoints of the pool that gets a share; they count as drained for the other answers.
@@ -68,13 +70,15 @@ impl<'a> Selector<'a> {
         let shared = shared.and_then(|(name, _)| pools.iter().copied().find(|it| it.name == *name));
         let shared = shared.into_iter().flat_map(|pool| &pool.endpoints);
         let families = inputs.families.filter(|_| can_diverge(inputs.spec));
-        Self {
-            inputs,
-            pin,
-            pools,
-            families,
-            shared: shared.map(|endpoint| &endpoint.name).collect(),
+        let shared = shared.map(|endpoint| &endpoint.name).collect();
+        let mut selector = Self { inputs, pin, pools, reordered: None, families, shared };
+        let rules = &inputs.spec.failover;
+        if rules.prevent_cross_region || rules.without_headroom == WithoutHeadroom::Approve {
+            let mut pools = selector.pools.clone();
+            pools.sort_by_key(|pool| (selector.is_abroad(pool), selector.needs_approval(pool)));
+            selector.reordered = Some(pools);
         }
+        selector
     }
 
     /// Returns a selector for which the pool with a share stands like any other.
@@ -179,9 +183,7 @@ impl<'a> Selector<'a> {
     ///
     /// At home and abroad, those whose lack of headroom needs an approval come after the others.
     pub(super) fn candidates(&self) -> impl Iterator<Item = &'a Pool> {
-        let mut pools = self.pools.clone();
-        pools.sort_by_key(|pool| (self.is_abroad(pool), self.needs_approval(pool)));
-        pools.into_iter()
+        self.reordered.as_ref().unwrap_or(&self.pools).iter().copied()
     }
 
     /// Returns the first pool, by priority, to which a service can move.

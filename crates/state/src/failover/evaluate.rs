@@ -80,7 +80,7 @@ impl State {
         let is_approved = touch == Touch::Approved
             || self.data.services.get(id).is_some_and(|it| it.has_approved_switchover());
         let spares = &self.spares(id, &orders);
-        let hold = self.hold_of(id, leader).filter(|_| !is_approved);
+        let hold = self.hold_of(id, leader);
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
@@ -100,7 +100,10 @@ impl State {
                 service.lead_to_placed_pool(&footings);
             }
             let held = service.blocked.as_ref().filter(|_| is_approved);
-            let approved = held.and_then(|blocked| service.selection.destination(&blocked.wanted));
+            let approved = held.and_then(|blocked| service.selection.approval(&blocked.wanted));
+            // The approval of one address family's move leaves the other family held.
+            let hold =
+                hold.filter(|_| !is_approved || approved.is_some_and(|it| it.family.is_some()));
             let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
             let guide = service.guide(version);
             let decision = decide(&Inputs {
