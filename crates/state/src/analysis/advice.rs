@@ -9,11 +9,14 @@ use alloc::vec::Vec;
 use holdfast_failover::decision::BlockReason;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::sample::EndpointRole;
+use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::writer::Writer;
 use holdfast_ops::alert::{AlertFamily, AlertKey, OutsideReport};
 use holdfast_types::id::{EndpointName, ServiceId};
+use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
+use super::failed_endpoints::failed_endpoints;
 use crate::rule_against_move;
 use crate::view::View;
 
@@ -22,7 +25,7 @@ use crate::view::View;
 pub struct Advice {
     /// Condition that holds, in one sentence.
     pub summary: String,
-    /// Reason, as a program outside describes its alert; may be empty.
+    /// Endpoints that fail and how, or the description of an alert from outside; may be empty.
     pub reason: String,
     /// Command that an operator runs next.
     pub next_step: String,
@@ -70,7 +73,9 @@ pub fn advice(view: &View, key: &AlertKey) -> Advice {
     }
     let (_, subject) = key.as_str().split_once('/').unwrap_or_default();
     let (summary, next_step) = (summary(view, key, subject), next_step(view, key, subject));
-    Advice { summary, reason: String::new(), next_step, runbook: runbook(view, key) }
+    let is_firing = view.alerts.get(key).is_some_and(|alert| alert.is_firing());
+    let reason = is_firing.then(|| failed_endpoints(view, key)).flatten().unwrap_or_default();
+    Advice { summary, reason, next_step, runbook: runbook(view, key) }
 }
 
 /// Returns the runbook of the service that an alert is about, or else the one for its family.
@@ -224,18 +229,35 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
 fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
     let serving = status.and_then(|status| status.selection.active.as_ref());
-    if let Some(answer) = status.and_then(|status| status.selection.family.as_ref())
-        && let Some(other) = &answer.pool
-        && serving.is_some_and(|serving| serving.as_str() == pool)
+    if let Some(status) = status
+        && (status.selection.family.is_some() || status.failing_family().is_some())
     {
-        return format!(
-            "{} has failed in pool {pool} of {service}, and its clients go to pool {other}",
-            answer.family
-        );
+        let [ipv4, ipv6] = AddressFamily::ALL.map(|family| what_family_gets(status, family));
+        let what = match &status.selection.family {
+            Some(answer) if serving.is_some_and(|serving| serving.as_str() == pool) => {
+                format!("{} has failed in pool {pool} of {service}", answer.family)
+            }
+            _ => format!("pool {pool} of {service} has failed"),
+        };
+        return format!("{what}: IPv4 clients {ipv4}, and IPv6 clients {ipv6}");
     }
     let serving = serving.filter(|serving| serving.as_str() != pool);
     let other = serving.map(|other| format!(", and clients go to pool {other}"));
     format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
+}
+
+/// Says what DNS answers for one address family, as the predicate of "clients".
+fn what_family_gets(status: &ServiceStatus, family: AddressFamily) -> String {
+    let served = status.selection.served_to(family, &status.hosts);
+    let mut pools: Vec<&str> = served.map(|one| one.pool.as_str()).collect();
+    pools.dedup();
+    if pools.is_empty() {
+        "get no address".into()
+    } else if status.failing_family() == Some(family) {
+        "stay on an endpoint that is down".into()
+    } else {
+        format!("go to pool {}", pools.join(" and pool "))
+    }
 }
 
 /// Says that a plan is not ready, with its first finding.
@@ -330,8 +352,15 @@ fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
     {
         return format!("{service} cannot switch over, because {}", writer.refusal);
     }
-    let why = id.and_then(|id| who_blocks(view, &id));
+    let why = id.as_ref().and_then(|id| who_blocks(view, id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
+    if let Some(status) = id.and_then(|id| view.services.get(&id))
+        && let Some(failing) = status.failing_family()
+        && let Some(other) = AddressFamily::ALL.into_iter().find(|family| *family != failing)
+    {
+        let [fate, other_fate] = [failing, other].map(|family| what_family_gets(status, family));
+        return format!("{failing} clients of {service} {fate}{why}; {other} clients {other_fate}");
+    }
     format!("clients of {service} stay on an endpoint that is down{why}")
 }
 

@@ -16,7 +16,7 @@ use crate::view::View;
 const MOST_NAMED: usize = 5;
 
 /// Names the endpoints that are down for an alert, with their causes; `None` if there are none.
-pub fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
+pub(super) fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
     let (family, labels) = (key.family()?, &view.alerts.get(key)?.labels);
     let mut services: Vec<_> = match family {
         F::JourneyFails | F::RegionDown => {
@@ -43,8 +43,11 @@ pub fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
             let is_meant = fits("endpoint", endpoint.name.as_str())
                 && fits("pool", pool.name.as_str())
                 && fits("region", pool.region.as_ref().map_or("", |name| name.as_str()));
+            if !is_meant {
+                continue;
+            }
             let status = service.endpoints.iter().find(|it| it.endpoint == endpoint.name);
-            let Some(status) = status.filter(|it| is_meant && it.verdict == Verdict::Down) else {
+            let Some(status) = status.filter(|it| it.verdict == Verdict::Down) else {
                 continue;
             };
             if named.len() == MOST_NAMED {

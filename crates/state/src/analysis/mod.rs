@@ -5,7 +5,7 @@ pub mod agent_placement;
 pub mod alert_recipients;
 pub mod dependencies;
 pub mod explain;
-pub mod failed_endpoints;
+mod failed_endpoints;
 pub mod history;
 pub mod impact;
 pub mod invariant;

@@ -9,7 +9,6 @@ use holdfast_ops::alert::{
     Labels, OutboxChange, OutboxPlace, OutsideAlert, OutsideReport, Severity,
 };
 use holdfast_state::analysis::advice::advice;
-use holdfast_state::analysis::failed_endpoints::failed_endpoints;
 use holdfast_state::view::View;
 use holdfast_state::{Command, State, conditions};
 use holdfast_types::logic_version::ALERTING;
@@ -93,10 +92,10 @@ pub(crate) fn outages(view: &View, words: &Words, now: Timestamp) -> Vec<String>
 
 /// `advice KEY`: what an alert means, and the next command; with `part=cause`, what failed.
 pub(crate) fn advised(view: &View, words: &Words) -> Vec<String> {
-    if words.key("part") == Some("cause") {
-        return failed_endpoints(view, &parse(words.nth(0))).into_iter().collect();
-    }
     let advice = advice(view, &parse(words.nth(0)));
+    if words.key("part") == Some("cause") {
+        return vec![advice.reason];
+    }
     vec![advice.summary, advice.next_step]
 }
 

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use holdfast_types::spec::{
     Address, AllDown, Check, CheckEffect, CheckKind, ClientRegion, Dependency, Endpoint, Exclusive,
-    Failback, FailoverRules, HeartbeatCheck, Match, Mode, NameServer, ObserverSelection, Policy,
-    Pool, PromqlCheck, Quorum, Redundancy, RedundancyPolicy, RegionRule, Reroute, Service,
-    ServiceContext, ServiceDns, Soa, TcpCheck, WithoutHeadroom, Zone,
+    Failback, FailoverRules, HeartbeatCheck, HttpCheck, Match, Mode, NameServer, ObserverSelection,
+    Policy, Pool, PromqlCheck, Quorum, Redundancy, RedundancyPolicy, RegionRule, Reroute, Service,
+    ServiceContext, ServiceDns, Soa, TcpCheck, TransactionCheck, TransactionStep, WithoutHeadroom,
+    Zone,
 };
 use holdfast_types::{DnsName, ServiceId};
 
@@ -268,7 +269,8 @@ fn reroute(text: &str) -> Box<Reroute> {
 
 /// `tcp`, another name for one more TCP check, or `NAME:TTL` for one with heartbeats.
 ///
-/// Options follow commas: `advisory`, `shadow`, `promql`, a weight such as `50%`, or `@ADDRESS`.
+/// Options follow commas: `advisory`, `shadow`, `promql`, `transaction`, a weight such as `50%`, or
+/// `@ADDRESS`.
 fn check(text: &str) -> Check {
     let mut parts = text.split(',');
     let text = parts.next().expect("a check has a name");
@@ -295,6 +297,12 @@ fn check(text: &str) -> Check {
                     assertions,
                     ..Default::default()
                 });
+            }
+            ("transaction", _) => {
+                let (name, request) = (parse("create"), HttpCheck::default());
+                let steps = vec![TransactionStep { name, request, extract: Vec::new() }];
+                check.kind =
+                    CheckKind::Transaction(TransactionCheck { steps, ..Default::default() });
             }
             (_, Some(address)) => check.address = Some(parse(address)),
             (weight, None) => check.weight_percent = Some(parse(weight.trim_end_matches('%'))),

@@ -506,7 +506,7 @@ impl World {
             "all" => self.observers.keys().cloned().collect(),
             some => some.split(',').map(str::to_owned).collect(),
         };
-        let known = ["boot", "sequence", "kind", "request", "by"];
+        let known = ["boot", "sequence", "kind", "detail", "request", "by"];
         let says: Vec<Observation> = words
             .others(&known)
             .flat_map(|(what, state)| self.observe(words, what, state))
@@ -542,8 +542,9 @@ impl World {
             "unknown" | "abstains" => ObserverState::Unknown,
             other => panic!("{other:?} is no opinion"),
         };
+        let detail = words.key("detail").unwrap_or_default();
         let failure =
-            (state == ObserverState::Down).then(|| Failure::new(Phase::Connect, kind, ""));
+            (state == ObserverState::Down).then(|| Failure::new(Phase::Connect, kind, detail));
         let observation = |(target, current): (Target, u64)| Observation {
             target,
             fingerprint: if old { current ^ 1 } else { current },

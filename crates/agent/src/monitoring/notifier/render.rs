@@ -13,7 +13,6 @@ use holdfast_ops::alert::{
 };
 use holdfast_ops::resource::alert_routes;
 use holdfast_state::View;
-use holdfast_state::analysis::failed_endpoints::failed_endpoints;
 use holdfast_types::Timestamp;
 use holdfast_wire::wording::{advice, reworded};
 
@@ -221,8 +220,7 @@ impl<'a> Mentioned<'a> {
         let advice = advice(view, self.key).with_manual_at(manual);
         let has_ended = self.status == NotificationStatus::Resolved;
         let told_instead = self.told_instead(view);
-        let evidence = failed_endpoints(view, self.key).filter(|_| !has_ended);
-        let reason = evidence.unwrap_or_else(|| advice.reason.clone());
+        let reason = advice.reason.clone();
         let label = |name: &str| {
             let value = self.alert.map(|alert| alert.labels.get(name)).unwrap_or_default();
             (!value.is_empty()).then(|| value.to_owned())

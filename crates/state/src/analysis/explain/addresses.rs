@@ -29,7 +29,9 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
         let served = selection.served_to(family, hosts);
         let served: Vec<String> =
             served.map(|one| format!("{}/{}", one.pool, one.endpoint)).collect();
+        let waits = blocked_move(status, family).filter(|_| failing == Some(family));
         let (outcome, why) = match selection.separate(family) {
+            _ if served.is_empty() && waits.is_some() => ("down", "no address"),
             _ if served.is_empty() && failing == Some(family) => {
                 ("down", "no address: no endpoint can serve them")
             }
@@ -43,10 +45,20 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
             Some(_) => ("last_resort", ", because nothing else can serve them"),
             None => ("served", ""),
         };
-        let text = format!("{family} clients get {}{why}", served.join(", "));
+        let waits = waits.unwrap_or_default();
+        let text = format!("{family} clients get {}{why}{waits}", served.join(", "));
         Reason::new("family", outcome, text).fact("family", family.label())
     };
     AddressFamily::ALL.map(reason).into()
+}
+
+/// Returns a clause about the blocked move that would give a family a working address.
+fn blocked_move(status: &ServiceStatus, family: AddressFamily) -> Option<String> {
+    let blocked = status.blocked.as_ref()?;
+    let (wanted, reason) = (&blocked.wanted, blocked.reason.label());
+    let pool = &wanted.served_to(family, &status.hosts).next()?.pool;
+    let helps = wanted.basis != Basis::AllDown && !wanted.is_all_down_in(family);
+    helps.then(|| format!(": their move to pool {pool} is blocked by {reason}"))
 }
 
 /// Returns a node for each host name.

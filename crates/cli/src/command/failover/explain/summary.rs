@@ -59,16 +59,30 @@ pub(super) fn addresses(selection: &pb::Selection) -> String {
     if selection.refused {
         return "SERVFAIL (nothing is up, and all_down is fail_closed)".to_owned();
     }
-    let hosts: Vec<&str> = selection.served.iter().map(host).collect();
+    let Some(separate) = &selection.family else {
+        let all: Vec<&pb::Served> = selection.served.iter().collect();
+        return hosts_and_pools(&all, selection.basis() == pb::Basis::AllDown);
+    };
+    let answer = |family: pb::AddressFamily| {
+        let is_separate = separate.family() == family;
+        let answers = |one: &&pb::Served| separate.endpoints.contains(&one.endpoint) == is_separate;
+        let served: Vec<&pb::Served> = selection.served.iter().filter(answers).collect();
+        format!("{} for {}", hosts_and_pools(&served, false), humanize::family(family as i32))
+    };
+    [pb::AddressFamily::Ipv4, pb::AddressFamily::Ipv6].map(answer).join(" and ")
+}
+
+fn hosts_and_pools(served: &[&pb::Served], is_all_down: bool) -> String {
+    let hosts: Vec<&str> = served.iter().copied().map(host).collect();
     if hosts.is_empty() {
         return "no address".to_owned();
     }
-    let mut pools: Vec<&str> = selection.served.iter().map(|one| one.pool.as_str()).collect();
+    let mut pools: Vec<&str> = served.iter().map(|one| one.pool.as_str()).collect();
     pools.dedup();
     let noun = if pools.len() == 1 { "pool" } else { "pools" };
     let (hosts, pools) =
         (humanize::first(&hosts, MOST_LISTED), humanize::first(&pools, MOST_LISTED));
-    let why = if selection.basis() == pb::Basis::AllDown { ", by the all_down policy" } else { "" };
+    let why = if is_all_down { ", by the all_down policy" } else { "" };
     format!("{hosts} ({noun} {pools}{why})")
 }
 

@@ -104,6 +104,26 @@ fn a_blocked_failover_has_its_cause_its_guardrail_and_its_next_step() {
 }
 
 #[test]
+fn each_address_family_has_its_own_answer() {
+    let mut facts = facts();
+    let mut answer = selection("eu", "e1").expect("a selection");
+    let family = pb::AddressFamily::Ipv6 as i32;
+    let mut separate = pb::FamilyAnswer { family, ..Default::default() };
+    facts.status.selection =
+        Some(pb::Selection { family: Some(separate.clone()), ..answer.clone() });
+    let ipv4 = "shop.test answers 192.0.2.1 (pool eu) for IPv4";
+    assert_eq!(facts.summary(None).dns, format!("{ipv4} and no address for IPv6, TTL 5s"));
+
+    let address = Some(pb::served::Address::Ip("2001:db8::1".into()));
+    let (pool, endpoint) = ("us".into(), "u6".into());
+    answer.served.push(pb::Served { pool, endpoint, address, port: 80, weight: 1 });
+    separate.endpoints.push("u6".into());
+    facts.status.selection = Some(pb::Selection { family: Some(separate), ..answer });
+    let expected = format!("{ipv4} and 2001:db8::1 (pool us) for IPv6, TTL 5s");
+    assert_eq!(facts.summary(None).dns, expected);
+}
+
+#[test]
 fn many_notes_and_line_breaks_in_them_add_no_lines() {
     let mut facts = facts();
     facts.reason.children = vec![reason("override", "drain", "one\ntwo"); 9];
