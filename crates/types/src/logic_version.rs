@@ -198,6 +198,8 @@ pub const REGION_PLANS_WAIT: u32 = 18;
 pub const REGISTRATION_LEASES: u32 = 18;
 /// Several hosts can join with one token.
 pub const REUSABLE_TOKENS: u32 = 18;
+/// The scope of an API token narrows the permissions of its holder.
+pub const API_TOKENS: u32 = 18;
 /// Approval policies make risky changes wait for a second person.
 pub const SECOND_PERSON_APPROVAL: u32 = 18;
 /// Users can sign in through an identity provider, and get only what a binding grants them by name.

@@ -1,6 +1,8 @@
 //! Checks of a caller's identity that apply to every method, whatever permission it needs.
 
 use holdfast_state::Actor;
+use holdfast_types::logic_version::{API_TOKENS, SINGLE_SIGN_ON};
+use tonic::Code;
 
 use super::{Access, Need, PACKAGE};
 use crate::server::bearer::recheck_api_token;
@@ -10,7 +12,8 @@ use crate::server::refusal::Refusal;
 const CHECK_ACCESS: &str = "ResourceService/CheckAccess";
 
 impl Access {
-    /// Errors: the caller's API token is gone, or no binding names a user of single sign-on.
+    /// Errors: the caller's API token is gone, no binding names a user of single sign-on, or the
+    /// region group cannot judge such callers yet.
     pub(super) fn check_identity(
         &self,
         actor: &Actor,
@@ -20,11 +23,31 @@ impl Access {
         // A region's `apply` does not know the tokens, and the global view may just have advanced.
         if self.heir.is_some() {
             recheck_api_token(self.judge(), actor)?;
+            self.check_region_version(actor)?;
         }
         let needs_binding = path.strip_prefix(PACKAGE).is_some_and(|name| name != CHECK_ACCESS);
         if need == Need::Judged && needs_binding && actor.is_single_sign_on() {
             self.rights_of(actor).check_bound(actor)?;
         }
         Ok(())
+    }
+
+    /// Each group raises its own logic version. By older rules, a region group would apply wildcard
+    /// bindings to a user of single sign-on, and its older members would ignore a token's scope.
+    fn check_region_version(&self, actor: &Actor) -> Result<(), Refusal> {
+        let needed = match &actor.token {
+            Some(_) => API_TOKENS,
+            None if self.judge().view().borrow().rights.is_single_sign_on(actor) => SINGLE_SIGN_ON,
+            None => return Ok(()),
+        };
+        if self.agreement.view().borrow().answers.logic_version >= needed {
+            return Ok(());
+        }
+        Err(Refusal::new(
+            Code::Unavailable,
+            "GROUP_NOT_UPGRADED",
+            format!("this region group accepts tokens and logins only from version {needed}"),
+            "finish the upgrade of its agents, and use a client certificate until then",
+        ))
     }
 }

@@ -105,10 +105,16 @@ fn no_quorum() -> AgreementError {
 impl Pair {
     /// The region group has inherited nothing yet, so its own bindings let everybody do everything.
     async fn start() -> Self {
+        let pair = Self::with_region_at(State::LOGIC_VERSION).await;
+        pair.declare().await;
+        pair
+    }
+
+    /// Starts the agents with empty groups.
+    async fn with_region_at(version: u32) -> Self {
         let (authority, guests) = (authority("demo"), RegionRouter::default());
         let (global, region) = (Arc::new(Replica::of(GroupId::GLOBAL)), Arc::new(Replica::of(EU)));
-        for replica in [&global, &region] {
-            let version = State::LOGIC_VERSION;
+        for (replica, version) in [(&global, State::LOGIC_VERSION), (&region, version)] {
             decide(replica, Actor::system(), Command::RaiseLogicVersion { version });
         }
         let live = ["eu-1", "us-1"]
@@ -130,9 +136,7 @@ impl Pair {
         let leave = CancellationToken::new();
         let stop = leave.clone().cancelled_owned();
         tokio::spawn(guests.host("eu", EU, ApiConfig::default(), deps(&region), stop));
-        let pair = Self { authority, global, region, near, far, leave, _certificates: live };
-        pair.declare().await;
-        pair
+        Self { authority, global, region, near, far, leave, _certificates: live }
     }
 
     async fn declare(&self) {
@@ -393,4 +397,23 @@ async fn a_token_keeps_its_scope_in_a_region_group_until_it_is_revoked() {
     assert_eq!(pair.paused_by().as_deref(), Some("olga"));
     revoke(&olga, id).await;
     assert_eq!(pause_with(&pair.far, &operator).await, Err(Code::Unauthenticated));
+}
+
+#[tokio::test]
+async fn a_region_group_refuses_tokens_until_it_is_upgraded() {
+    let version = holdfast_types::logic_version::API_TOKENS;
+    let pair = Pair::with_region_at(version - 1).await;
+    let region = "eu".parse().expect("a name");
+    decide(&pair.global, Actor::system(), Command::ChangeRegion(RegionChange::Add { region }));
+    let (_, token) = create(&pair.person(&pair.near, "root").await, wish(&["read"], &[])).await;
+    let mut client = RegistryServiceClient::new(uncertified(&pair.near, &pair.authority).await);
+    let request = || {
+        let mut request = bearing(&token, pb::ListServicesRequest::default());
+        request.metadata_mut().insert(GROUP_METADATA, "eu".parse().expect("ASCII"));
+        request
+    };
+    let refused = client.list_services(request()).await.expect_err("the group is behind");
+    check(&refused, Code::Unavailable, "GROUP_NOT_UPGRADED", "client certificate");
+    decide(&pair.region, Actor::system(), Command::RaiseLogicVersion { version });
+    client.list_services(request()).await.expect("the group is upgraded");
 }

@@ -140,8 +140,8 @@ impl State {
             _ => return Ok(binding),
         };
         // Whoever changes rights can take the change back, so that a slip locks nobody out.
-        let keeps_right =
-            ask.verb != Verb::Administer || Rights::of(&after).check(actor, &ask).is_ok();
+        let keeps_right = ask.verb != Verb::Administer
+            || Rights::of(&after, self.data.logic_version).check(actor, &ask).is_ok();
         if keeps_right || self.reverts(command) {
             return Ok(binding);
         }

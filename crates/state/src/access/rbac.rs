@@ -36,6 +36,7 @@ use holdfast_ops::resource::{
     ResourceKey, ResourceKind, ResourceSpec, Resources, Role, RoleBinding, Verb,
 };
 use holdfast_types::id::{EndpointName, ResourceName, ServiceId};
+use holdfast_types::logic_version::SINGLE_SIGN_ON;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -336,12 +337,15 @@ pub struct Rights {
     breakglass: BTreeSet<ResourceName>,
     /// Bindings that reserve receivers for their subjects.
     of_receivers: Vec<Arc<Grant>>,
+    /// `true` once names with the prefix `oidc:` are those of the identity provider.
+    has_single_sign_on: bool,
 }
 
 impl Rights {
-    /// Derives the rights from these roles and bindings.
-    pub fn of(resources: &Resources) -> Self {
-        let mut rights = Self::default();
+    /// Derives the rights from these roles and bindings, by the rules of a logic version.
+    pub fn of(resources: &Resources, logic_version: u32) -> Self {
+        let mut rights =
+            Self { has_single_sign_on: logic_version >= SINGLE_SIGN_ON, ..Self::default() };
         for (key, state) in ResourceKind::Binding.among(resources) {
             let ResourceSpec::Binding(given) = &state.spec else { continue };
             let own_role = declared_role(resources, &given.role);
@@ -463,7 +467,7 @@ impl Rights {
 
     /// Returns what the bindings of an actor grant.
     fn grants_of(&self, actor: &Actor) -> impl Iterator<Item = &Arc<Grant>> {
-        let has_wildcards = !actor.is_single_sign_on();
+        let has_wildcards = !self.is_single_sign_on(actor);
         let everybody = match actor.kind {
             ActorKind::Workload => "workload:*",
             _ => "user:*",
@@ -540,6 +544,7 @@ fn declared_role<'a>(resources: &'a Resources, name: &ResourceName) -> Option<&'
 mod tests {
     use holdfast_ops::resource::ResourceState;
     use holdfast_types::name::DnsName;
+    use holdfast_types::stored::LOGIC_VERSION;
 
     use super::*;
 
@@ -577,7 +582,7 @@ mod tests {
             ("operator", true, true, false),
             (Role::DEPLOYER, true, false, true),
         ] {
-            let rights = Rights::of(&bound(&[role]));
+            let rights = Rights::of(&bound(&[role]), LOGIC_VERSION);
             let actor = Actor::new(ActorKind::Person, role);
             let may = |kind| rights.check(&actor, &Ask::to_declare(kind, "x")).is_ok();
             let allowed = ["silence", "maintenance", "receiver"].map(may);
@@ -600,7 +605,8 @@ mod tests {
             let mut resources = Resources::new();
             let key = "binding/team".parse().expect("a key");
             resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
-            let (rights, ann) = (Rights::of(&resources), Actor::new(ActorKind::Person, "ann"));
+            let (rights, ann) =
+                (Rights::of(&resources, LOGIC_VERSION), Actor::new(ActorKind::Person, "ann"));
             let change = RetentionChange::ReleaseHold(7);
             let release = Command::ChangeRetention { change, reason: "case 7".into() };
             let ask = Ask::of(&release, |_| None).expect("it needs a right");
@@ -629,7 +635,7 @@ mod tests {
 
     #[test]
     fn the_role_breakglass_allows_orders_and_a_recovery_and_no_change_of_members() {
-        let rights = Rights::of(&bound(&["breakglass", "operator", "admin"]));
+        let rights = Rights::of(&bound(&["breakglass", "operator", "admin"]), LOGIC_VERSION);
         let members = Ask::new(Verb::Administer, "cluster", "members");
         let order = Ask::new(Verb::Order, "service", "shop");
         for (name, orders, recovers, changes) in [
@@ -651,7 +657,7 @@ mod tests {
             [Verb::Approve, Verb::Order, Verb::Keys].map(|verb| Ask { verb, on: String::new() });
         let may = |resources: &Resources, name, ask| {
             let actor = Actor::new(ActorKind::Person, name);
-            Rights::of(resources).check(&actor, ask).is_ok()
+            Rights::of(resources, LOGIC_VERSION).check(&actor, ask).is_ok()
         };
         assert!(may(&resources, "approver", &approve) && may(&resources, "breakglass", &order));
         for name in ["approver", "breakglass"] {
@@ -662,7 +668,10 @@ mod tests {
             assert!(!may(&resources, name, &approve) && !may(&resources, name, &order), "{name}");
         }
         let binding = ResourceName::new("breakglass").expect("a name");
-        assert!(!Rights::of(&resources).is_breakglass(&binding), "it is a role like others");
+        assert!(
+            !Rights::of(&resources, LOGIC_VERSION).is_breakglass(&binding),
+            "it is a role like others"
+        );
     }
 
     #[test]
@@ -678,7 +687,7 @@ mod tests {
         let key = ResourceKey { kind: ResourceKind::Binding, name: name("admins") };
         let mut resources = Resources::new();
         resources.insert(key, Arc::new(ResourceState { spec, revision: 0 }));
-        let rights = Rights::of(&resources);
+        let rights = Rights::of(&resources, LOGIC_VERSION);
         let program = Actor::new(ActorKind::Workload, "batch-one");
         let denied = rights.check(&program, &Ask::new(Verb::Report, "service", "batch"));
         let Rejection::Denied { next_step, .. } = denied.expect_err("nobody bound it") else {

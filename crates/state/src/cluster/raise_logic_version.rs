@@ -35,7 +35,7 @@ impl State {
             )));
         }
         let before = self.data.logic_version;
-        *self.data.unindexed().logic_version = version;
+        self.put_logic_version(version);
         let comes = |rule: u32| (before + 1..=version).contains(&rule);
         if comes(RBAC) {
             self.bind_everybody(work, before);

@@ -40,7 +40,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 
 use holdfast_ops::alert::Alerts;
-use holdfast_ops::resource::{ResourceKey, ResourceState, Resources};
+use holdfast_ops::resource::{ResourceKey, ResourceState};
 use holdfast_types::id::ServiceId;
 use holdfast_types::name::DnsName;
 use holdfast_types::time::Timestamp;
@@ -139,7 +139,7 @@ impl Index {
         for (name, revisions) in &data.revisions {
             index.revisions.changed(name, &[], revisions);
         }
-        index.rights_changed(&data.resources);
+        index.rights_changed(data);
         index.call_dues.extend(data.calls.open.values().map(|call| (call.due, call.id)));
         for (key, alert) in &data.alerts {
             index.alerts.changed(key, None, Some(alert));
@@ -175,8 +175,8 @@ impl Index {
     }
 
     /// Derives the rights from roles and bindings again.
-    fn rights_changed(&mut self, resources: &Resources) {
-        self.rights = Arc::new(Rights::of(resources));
+    fn rights_changed(&mut self, data: &Snapshot) {
+        self.rights = Arc::new(Rights::of(&data.resources, data.logic_version));
     }
 }
 

@@ -148,6 +148,12 @@ impl Guarded<Snapshot> {
 }
 
 impl State {
+    /// Brings a logic version into force, on which the rights depend.
+    pub(crate) fn put_logic_version(&mut self, version: u32) {
+        self.data.0.logic_version = version;
+        self.index.0.rights_changed(&self.data);
+    }
+
     /// Stores a whole service.
     pub(crate) fn put_service(&mut self, service: ServiceState) {
         let after = IndexedService::of(&service);
@@ -351,9 +357,7 @@ impl State {
         let (index, alerts) = (&mut self.index.0, &self.data.alerts);
         index.resource_changed(changed, before, after, alerts);
         match changed.kind {
-            ResourceKind::Role | ResourceKind::Binding => {
-                index.rights_changed(&self.data.resources)
-            }
+            ResourceKind::Role | ResourceKind::Binding => index.rights_changed(&self.data),
             // It holds notices back when these are due, and its end changes the alerts.
             ResourceKind::Silence => {
                 index.groups.silence_changed(&changed.name, after, alerts);
