@@ -35,14 +35,15 @@ pub use compat::*;
 pub use consensus::Consensus;
 pub use dashboard::LatencySource;
 pub use holdfast_wire::listener::ConnectionLimits;
+pub use holdfast_wire::pb::metadata::{
+    ABOUT_METADATA, ACTOR_METADATA, GROUP_METADATA, GROUPS_METADATA, INDEX_METADATA,
+};
 pub use http::{CallerToken, CallsConfig, CallsDeps, serve_calls};
 pub use node::{HeartbeatSink, HoldsBack, Newcomer, NodeFacts, Undelivered, Upgrade, VersionGate};
 pub use regions::rbac_sync::RbacSync;
 pub use regions::region_router::RegionRouter;
-pub use regions::routing::{ABOUT_METADATA, GROUP_METADATA, GROUPS_METADATA};
 pub use server::bearer::{IdentityProvider, InvalidToken, VerifiedIdentity};
-pub use server::caller::ACTOR_METADATA;
-pub use server::context::{Deps, INDEX_METADATA};
+pub use server::context::Deps;
 pub use server::local::LocalApi;
 pub use server::refusal::DOMAIN;
 pub use server::{ApiConfig, ApiServerError, MAX_REQUEST_BYTES, serve};

@@ -28,6 +28,7 @@ use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_types::hash::Hash;
 use holdfast_types::time::millis;
 use holdfast_types::{RequestId, Timestamp};
+use holdfast_wire::pb::metadata::{INTENT_METADATA, NOTE_METADATA};
 use holdfast_wire::pb::v1::ChangeNote;
 use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -63,10 +64,6 @@ const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 const FULL: [&str; 2] = ["LIMIT_REACHED", "QUOTA_EXCEEDED"];
 /// The header that carries the number of a request that only reads.
 const REQUEST_HEADER: &str = "x-request-id";
-/// The header that says why something is changed.
-const NOTE_HEADER: &str = "holdfast-note-bin";
-/// The header that identifies a change instead of its content.
-const INTENT_HEADER: &str = "holdfast-intent-bin";
 
 /// Sends one message, and resolves to the value of the response.
 ///
@@ -317,10 +314,12 @@ impl Client {
         self.identify(request.metadata_mut());
         if let Some(note) = &self.note {
             let note = MetadataValue::from_bytes(&note.encode_to_vec());
-            request.metadata_mut().insert_bin(NOTE_HEADER, note);
+            request.metadata_mut().insert_bin(NOTE_METADATA, note);
         }
         if let Some(intent) = &self.intent {
-            request.metadata_mut().insert_bin(INTENT_HEADER, MetadataValue::from_bytes(&intent.0));
+            request
+                .metadata_mut()
+                .insert_bin(INTENT_METADATA, MetadataValue::from_bytes(&intent.0));
         }
         request.set_timeout(Duration::from_millis(self.attempt_ms.load(Ordering::Relaxed)));
         request

@@ -48,6 +48,7 @@ mod view;
 
 pub use base::blocking::beside_other_tasks;
 pub use base::peer::{Peer, Transport};
+pub use base::record::wire_name;
 pub use dnssec::{SigningContext, Unsignable, UnsignableReason};
 pub use exchange::transfer::{
     FetchError, Incoming, Notices, Notifier, NotifyRules, Received, Source, TransferError,

@@ -3,6 +3,10 @@
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
+use holdfast_proto::metadata::{
+    ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, INDEX_METADATA,
+    NOTE_METADATA,
+};
 use prost::Message as _;
 use prost_reflect::MessageDescriptor;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -13,12 +17,10 @@ use crate::query;
 
 /// Request headers that are metadata of the same name, with their descriptions.
 pub(crate) const ROUTING: [(&str, &str); 3] = [
-    ("holdfast-group", "The region group that handles the request, or `global`."),
-    ("holdfast-about", "Selects the group that owns an object, such as `service/shop`."),
-    (DECLARES, "Refuses the request if another group has this service."),
+    (GROUP_METADATA, "The region group that handles the request, or `global`."),
+    (ABOUT_METADATA, "Selects the group that owns an object, such as `service/shop`."),
+    (DECLARES_METADATA, "Refuses the request if another group has this service."),
 ];
-/// The routing header that only `ApplyService` needs.
-pub(crate) const DECLARES: &str = "holdfast-declares";
 /// The request header with the deadline, in milliseconds.
 pub(crate) const TIMEOUT: &str = "holdfast-timeout-ms";
 /// The longest deadline, in milliseconds.
@@ -28,8 +30,7 @@ pub(crate) const NOTE_PREFIX: &str = "holdfast-note-";
 /// The response header with the id of a change.
 pub(crate) const REQUEST_ID: &str = "holdfast-request-id";
 /// Response metadata that becomes headers of the same name.
-const RESPONSE: [&str; 4] =
-    ["x-holdfast-index", "holdfast-group", "holdfast-groups", "www-authenticate"];
+const RESPONSE: [&str; 4] = [INDEX_METADATA, GROUP_METADATA, GROUPS_METADATA, "www-authenticate"];
 
 pub(crate) fn change_note() -> MessageDescriptor {
     POOL.get_message_by_name("holdfast.v1.ChangeNote").expect("the public API has this message")
@@ -59,7 +60,7 @@ pub(crate) fn apply<T>(
     *request.metadata_mut() = MetadataMap::from_headers(passed);
     if !note.is_empty() {
         let note = query::message(change_note(), note)?.encode_to_vec();
-        request.metadata_mut().insert_bin("holdfast-note-bin", MetadataValue::from_bytes(&note));
+        request.metadata_mut().insert_bin(NOTE_METADATA, MetadataValue::from_bytes(&note));
     }
     if let Some(timeout) = timeout {
         request.set_timeout(timeout);

@@ -5,11 +5,12 @@ mod schemas;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
+use holdfast_proto::metadata::DECLARES_METADATA;
 use prost_reflect::MessageDescriptor;
 use serde_json::{Map, Value, json};
 
 use crate::events::CONTENT_TYPE_EVENTS;
-use crate::headers::{self, DECLARES, MAX_TIMEOUT_MS, NOTE_PREFIX, ROUTING, TIMEOUT};
+use crate::headers::{self, MAX_TIMEOUT_MS, NOTE_PREFIX, ROUTING, TIMEOUT};
 use crate::json::CONTENT_TYPE_JSON;
 use crate::methods::{METHODS, Method};
 use crate::query::{self, MAX_DEPTH};
@@ -136,7 +137,7 @@ fn note_headers() -> impl Iterator<Item = (String, prost_reflect::FieldDescripto
 /// Returns references to the headers that a method takes.
 fn header_references(method: &Method) -> Vec<Value> {
     let mut names: Vec<String> = ROUTING.iter().map(|(name, _)| (*name).to_owned()).collect();
-    names.retain(|name| name != DECLARES || method.rpc.name() == "ApplyService");
+    names.retain(|name| name != DECLARES_METADATA || method.rpc.name() == "ApplyService");
     names.push(TIMEOUT.to_owned());
     if method.request_id_path().is_some() {
         names.push(IDEMPOTENCY_KEY.to_owned());

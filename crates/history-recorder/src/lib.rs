@@ -21,14 +21,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use futures_util::future::{join, join_all};
 use holdfast_check::{HistoryLine, Micros, SeatedAgent, Transcript};
+use holdfast_wire::pb::metadata::GROUP_METADATA;
 use tokio::time::Instant;
 use tonic::Request;
 use tonic::transport::Endpoint;
 
 pub use calls::key_manifest;
-
-/// Header that chooses the group of a call.
-const GROUP: &str = "holdfast-group";
 
 /// An agent, and how clients reach it.
 #[derive(Debug, Clone)]
@@ -135,6 +133,6 @@ impl Recorder {
 pub fn to_group<T>(group: &str, message: T) -> Result<Request<T>> {
     let mut request = Request::new(message);
     let name = group.parse().with_context(|| format!("{group:?} is no name of a group"))?;
-    request.metadata_mut().insert(GROUP, name);
+    request.metadata_mut().insert(GROUP_METADATA, name);
     Ok(request)
 }

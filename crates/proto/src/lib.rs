@@ -15,6 +15,7 @@ mod payload;
 #[macro_use]
 mod client;
 mod generated;
+pub mod metadata;
 mod server;
 
 #[cfg(test)]

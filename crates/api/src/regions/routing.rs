@@ -21,6 +21,9 @@ use std::time::Duration;
 use holdfast_state::View;
 use holdfast_state::regions::registry::{GLOBAL_NAME, RegionGroup};
 use holdfast_types::{GroupId, RegionName};
+use holdfast_wire::pb::metadata::{
+    ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, LEEWAY_METADATA,
+};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -37,17 +40,6 @@ use crate::server::admission::IntakeLayer;
 use crate::server::caller::{CALLER_METADATA, patience_in};
 use crate::server::context::Context;
 use crate::server::refusal::Refusal;
-
-/// In a request, the name of the group that is to answer. In an answer, the region group that did.
-pub const GROUP_METADATA: &str = "holdfast-group";
-/// In a request, the object whose owner is to answer, such as `service/shop`.
-pub const ABOUT_METADATA: &str = "holdfast-about";
-/// In a request, a service that it declares, and that no other group may have.
-const DECLARES_METADATA: &str = "holdfast-declares";
-/// In every answer, the names of the region groups with commas between them, where there are any.
-pub const GROUPS_METADATA: &str = "holdfast-groups";
-/// In every answer, the milliseconds that clients add to short time limits, if the agents are far apart.
-const LEEWAY_METADATA: &str = "holdfast-leeway-ms";
 
 /// Chooses the group of each request.
 #[derive(Clone)]

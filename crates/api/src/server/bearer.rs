@@ -12,7 +12,7 @@ use holdfast_state::{Actor, ActorKind};
 use holdfast_types::Timestamp;
 use holdfast_types::hash::Hash;
 use holdfast_types::seam::Clock;
-use ring::rand::{SecureRandom as _, SystemRandom};
+use holdfast_wire::token::random_bytes;
 use tonic::{Code, Status};
 
 use crate::consensus::Consensus;
@@ -63,8 +63,7 @@ pub(crate) struct TokenSecret(String);
 
 impl TokenSecret {
     pub(crate) fn generate() -> Self {
-        let mut bytes = [0; 32];
-        SystemRandom::new().fill(&mut bytes).expect("the system provides random bytes");
+        let bytes = random_bytes::<32>().expect("the system provides random bytes");
         Self(BASE64URL_NOPAD.encode(&bytes))
     }
 

@@ -17,6 +17,7 @@ use holdfast_state::{Actor, ActorKind};
 use holdfast_types::Timestamp;
 use holdfast_types::hash::Hash;
 use holdfast_wire::Convert as _;
+use holdfast_wire::pb::metadata::{ACTOR_METADATA, INTENT_METADATA, NOTE_METADATA};
 use holdfast_wire::pb::v1::{self as pb, ChangeNote};
 use holdfast_wire::tls::{Identity, ServerTls};
 use prost::Message as _;
@@ -31,14 +32,6 @@ use crate::server::bearer::{AUTHORIZATION, BearerAuth, INVALID_TOKEN};
 use crate::server::connections::Origin;
 use crate::server::rate_limit::Limiter;
 use crate::server::refusal::Refusal;
-
-/// In clear text, the metadata in which a client names itself.
-pub const ACTOR_METADATA: &str = "x-holdfast-actor";
-
-/// The metadata in which a client says why it changes a declaration: a `ChangeNote`.
-pub(crate) const NOTE_METADATA: &str = "holdfast-note-bin";
-/// Metadata that identifies a change instead of its message, for clients that rebuild the message for a retry.
-pub(crate) const INTENT_METADATA: &str = "holdfast-intent-bin";
 
 /// The metadata in which a member says whose request it passes on: an `Actor`.
 pub(crate) const CALLER_METADATA: &str = "holdfast-caller-bin";

@@ -15,6 +15,7 @@ use holdfast_types::spec::{Check, Endpoint, SpecError};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::Payload;
+use holdfast_wire::pb::metadata::INDEX_METADATA;
 use holdfast_wire::pb::v1::Consistency;
 use tokio_util::sync::CancellationToken;
 use tonic::{Code, Response, Status};
@@ -33,9 +34,6 @@ use crate::server::fair_semaphore::FairSemaphore;
 use crate::server::rate_limit::Buckets;
 use crate::server::refusal::Refusal;
 use crate::server::request_digest::digest;
-
-/// On every answer, the log index that it includes.
-pub const INDEX_METADATA: &str = "x-holdfast-index";
 
 /// Zones that come in parts and are put together at once, of all clients and of one: each may take many megabytes.
 pub(crate) const LARGE_ZONES: (usize, usize) = (4, 2);

@@ -32,7 +32,7 @@ async fn an_id_is_refused_for_other_content_another_method_and_another_actor() {
     check_reused(&client.apply_tsig_key(secret).await.expect_err("another secret"));
     let zone = pb::ApplyZoneRequest { request_id: first.request_id.clone(), ..holding([1]) };
     check_reused(&client.apply_zone(zone).await.expect_err("another method"));
-    let by_other = with(first.clone(), crate::server::caller::ACTOR_METADATA, "somebody-else");
+    let by_other = with(first.clone(), crate::ACTOR_METADATA, "somebody-else");
     check_reused(&client.apply_tsig_key(by_other).await.expect_err("another actor"));
 
     // The secret is sealed anew, so the command differs from the first.
@@ -60,7 +60,7 @@ async fn an_intent_identifies_a_request_that_is_rebuilt() {
     let mut send = async |message, intent: &[u8]| {
         let mut request = Request::new(message);
         let value = tonic::metadata::MetadataValue::from_bytes(intent);
-        request.metadata_mut().insert_bin(crate::server::caller::INTENT_METADATA, value);
+        request.metadata_mut().insert_bin(holdfast_wire::pb::metadata::INTENT_METADATA, value);
         client.apply_zone(request).await.map(|answer| answer.into_inner().index)
     };
     let index = send(first, b"one").await.expect("new");

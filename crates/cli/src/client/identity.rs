@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use holdfast_wire::pb::metadata::ACTOR_METADATA;
 use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 
@@ -10,8 +11,6 @@ use super::{Answer, Attempt, Client};
 use crate::context::Security;
 use crate::failure::Failure;
 
-/// The header in which a client without TLS names itself.
-const ACTOR_HEADER: &str = "x-holdfast-actor";
 /// The longest name in that header.
 const MAX_ACTOR: usize = 64;
 /// The reason with which a member refuses a token.
@@ -30,7 +29,7 @@ impl Client {
         let (header, value) = match &self.connection.security {
             Security::Mutual(_) => return,
             Security::Bearer(bearer) => ("authorization", bearer.authorization()),
-            Security::Plaintext => (ACTOR_HEADER, user()),
+            Security::Plaintext => (ACTOR_METADATA, user()),
         };
         if let Some(value) = value {
             metadata.insert(header, value);

@@ -9,6 +9,10 @@ use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_types::ServiceId;
+use holdfast_wire::pb::metadata::{
+    ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, LEEWAY_METADATA,
+    STOPPED_METADATA,
+};
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::watch;
 use tonic::Status;
@@ -19,19 +23,6 @@ use super::{Client, cluster};
 use crate::failure::Failure;
 use crate::groups::GroupHints;
 use crate::output::note;
-
-/// The header that names the group that is to answer.
-const GROUP_HEADER: &str = "holdfast-group";
-/// The header that names the object whose owner is to answer.
-const ABOUT_HEADER: &str = "holdfast-about";
-/// The header that names a service which no other group may have.
-const DECLARES_HEADER: &str = "holdfast-declares";
-/// The header in which agents name the region groups.
-const GROUPS_HEADER: &str = "holdfast-groups";
-/// The header in which agents that are far apart ask for more time.
-const LEEWAY_HEADER: &str = "holdfast-leeway-ms";
-/// The header that marks the data of stopped monitoring, with the log index of the stop.
-const MONITORING_STOPPED_HEADER: &str = "holdfast-monitoring-stopped";
 
 /// What a client's requests are about, and what it has heard.
 #[derive(Debug, Clone, Default)]
@@ -150,7 +141,7 @@ impl Client {
         let GroupTarget { about, declares, .. } = &self.aim;
         let group = &self.connection.group;
         for (header, value) in
-            [(GROUP_HEADER, group), (ABOUT_HEADER, about), (DECLARES_HEADER, declares)]
+            [(GROUP_METADATA, group), (ABOUT_METADATA, about), (DECLARES_METADATA, declares)]
         {
             if let Some(value) = value.as_deref().and_then(|value| value.parse().ok()) {
                 metadata.insert(header, value);
@@ -160,10 +151,10 @@ impl Client {
 
     pub(super) fn hear(&self, metadata: &MetadataMap) {
         let text = |header: &str| metadata.get(header).and_then(|value| value.to_str().ok());
-        if let Some(leeway) = text(LEEWAY_HEADER).and_then(|text| text.parse().ok()) {
+        if let Some(leeway) = text(LEEWAY_METADATA).and_then(|text| text.parse().ok()) {
             self.aim.leeway_ms.fetch_max(leeway, Ordering::Relaxed);
         }
-        if let Some(groups) = text(GROUPS_HEADER) {
+        if let Some(groups) = text(GROUPS_METADATA) {
             let groups: Vec<String> = groups.split(',').map(str::to_owned).collect();
             if self.group().is_none() {
                 self.aim.told.others.get_or_init(|| groups.clone());
@@ -171,13 +162,14 @@ impl Client {
             self.aim.told.several.get_or_init(|| ());
             self.aim.heard.send_replace(groups);
         }
-        if let Some(group) = text(GROUP_HEADER) {
+        if let Some(group) = text(GROUP_METADATA) {
             self.aim.told.group.get_or_init(|| group.to_owned());
         }
-        if let Some(index) = text(MONITORING_STOPPED_HEADER)
+        if let Some(index) = text(STOPPED_METADATA)
             && !self.aim.warned_of_stop.swap(true, Ordering::Relaxed)
         {
-            let group = text(GROUP_HEADER).map(|it| format!(" in group {it}")).unwrap_or_default();
+            let group =
+                text(GROUP_METADATA).map(|it| format!(" in group {it}")).unwrap_or_default();
             note(&format!(
                 "warning: monitoring stopped{group} at log index {index}, so alerts, SLOs and \
                  incidents are frozen (holdfast doctor)"
@@ -197,7 +189,7 @@ impl Client {
         let request = self.request(pb::GetClusterRequest::default());
         let answer = cluster(channel).get_cluster(request).await?;
         self.hear(answer.metadata());
-        if answer.metadata().contains_key(GROUP_HEADER) {
+        if answer.metadata().contains_key(GROUP_METADATA) {
             return Ok(());
         }
         Err(Status::unimplemented(format!(

@@ -25,7 +25,7 @@ pub(crate) fn core_name(name: &LowerName) -> DnsName {
 }
 
 /// A name of our own data, or one made of a question's, as hickory's.
-pub(crate) fn wire_name(name: &DnsName) -> Option<Name> {
+pub fn wire_name(name: &DnsName) -> Option<Name> {
     let mut wire = Name::new();
     for label in name.as_str().split('.').filter(|label| !label.is_empty()) {
         wire = match label.contains('\\') {

@@ -13,7 +13,7 @@ use data_encoding::BASE64;
 use hickory_proto::op::{Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::{CNAME, TXT};
 use hickory_proto::rr::{self, DNSClass, Name, RData, RecordType};
-use holdfast_dns::{TsigClient, TsigResponse};
+use holdfast_dns::{TsigClient, TsigResponse, wire_name};
 use holdfast_notify::Courier;
 use holdfast_ops::resource::DnsProvider;
 use holdfast_types::DnsName;
@@ -63,7 +63,7 @@ impl Rfc2136 {
             clock: with.clock.clone(),
             host: host.to_owned(),
             port,
-            zone: wire_name(spec.zone.as_str()).ok_or("zone: it is not a DNS name")?,
+            zone: wire_name(&spec.zone).ok_or("zone: it is not a DNS name")?,
             key: TsigClient::new(key_name, spec.algorithm()?, &secret),
         })
     }
@@ -95,7 +95,7 @@ impl Rfc2136 {
     async fn confirm(&self, changes: &[Change]) -> Result<(), Failure> {
         let mut check = Message::query();
         for change in changes.iter().filter(|it| creates_cname(it)) {
-            let name = wire_name(change.name.as_str());
+            let name = wire_name(&change.name);
             check.answers.extend(name.map(|it| whole_set(it, RecordType::CNAME, DNSClass::ANY)));
         }
         if check.answers.is_empty() {
@@ -151,10 +151,6 @@ fn broken(error: &std::io::Error) -> Failure {
     Failure::failed(format!("the connection broke: {error}; check `server`"))
 }
 
-fn wire_name(name: &str) -> Option<Name> {
-    Name::from_labels(name.split('.').map(str::as_bytes)).ok()
-}
-
 /// Converts a transferred record; `None` for DNSSEC records, which may be beside a CNAME.
 fn record_of(record: &rr::Record) -> Option<Record> {
     let (kind, value) = match &record.data {
@@ -174,7 +170,7 @@ fn data_of(kind: Kind, value: &str) -> Option<RData> {
     match kind {
         Kind::A => value.parse().ok().map(RData::A),
         Kind::Aaaa => value.parse().ok().map(RData::AAAA),
-        Kind::Cname => wire_name(value).map(|name| RData::CNAME(CNAME(name))),
+        Kind::Cname => wire_name(&DnsName::new(value).ok()?).map(|name| RData::CNAME(CNAME(name))),
         Kind::Txt => Some(RData::TXT(TXT::new(vec![value.to_owned()]))),
         Kind::Ns | Kind::Other => None,
     }
@@ -212,7 +208,7 @@ fn encode(changes: &[Change]) -> Result<Message, Failure> {
 /// Makes a new CNAME depend on the absence of the rivals that the update does not delete.
 fn exclude_rivals(update: &mut Message, change: &Change, all: &[Change]) -> Option<()> {
     if creates_cname(change) {
-        let name = wire_name(change.name.as_str())?;
+        let name = wire_name(&change.name)?;
         let at_name = || all.iter().filter(|it| it.name == change.name);
         let stays = |kind: &RecordType| at_name().all(|it| it.kind.label() != kind.to_string());
         for kind in RIVALS.into_iter().filter(stays) {
@@ -224,7 +220,7 @@ fn exclude_rivals(update: &mut Message, change: &Change, all: &[Change]) -> Opti
 
 /// Adds a change to an update, whose prerequisites and updates are in the sections of a response.
 fn add(update: &mut Message, change: &Change) -> Option<()> {
-    let name = wire_name(change.name.as_str())?;
+    let name = wire_name(&change.name)?;
     let kind: RecordType = change.kind.label().parse().ok()?;
     let record = |ttl, value: &String| {
         Some(rr::Record::from_rdata(name.clone(), ttl, data_of(change.kind, value)?))

@@ -16,7 +16,7 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::access::rbac::{Ask, Rights};
-use crate::log::command::{Actor, ActorKind, Rejection};
+use crate::log::command::{Actor, Rejection};
 
 /// The most that a token may do.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -127,7 +127,7 @@ impl ApiToken {
     pub fn is_owned_by(&self, actor: &Actor) -> bool {
         match &actor.token {
             Some(token) => self.id == token.id || self.parent == Some(token.id),
-            None => self.is_held_by(actor) || self.issuer == subject(actor),
+            None => self.is_held_by(actor) || self.issuer == actor.subject(),
         }
     }
 
@@ -145,12 +145,6 @@ impl ApiToken {
         let audit = Ask { verb: Verb::Audit, on: String::new() };
         [Self::to_manage(), audit].iter().any(|ask| rights.check(actor, ask).is_ok())
     }
-}
-
-/// Returns the name of a user or workload as bindings write it.
-pub(crate) fn subject(actor: &Actor) -> String {
-    let kind = if actor.kind == ActorKind::Workload { "workload" } else { "user" };
-    format!("{kind}:{}", actor.name)
 }
 
 /// A token that is in force.

@@ -495,8 +495,7 @@ fn subject_of(actor: &Actor) -> Option<String> {
     match actor.kind {
         ActorKind::Agent | ActorKind::System => None,
         ActorKind::Workload if actor.name.starts_with(SIGNED) => None,
-        ActorKind::Person => Some(format!("user:{}", actor.name)),
-        ActorKind::Workload => Some(format!("workload:{}", actor.name)),
+        ActorKind::Person | ActorKind::Workload => Some(actor.subject()),
     }
 }
 

@@ -9,7 +9,7 @@ use data_encoding::BASE64;
 use holdfast_types::DnsName;
 use holdfast_types::zone::tsig::TsigAlgorithm;
 use holdfast_wire::pb::v1 as pb;
-use ring::rand::{SecureRandom as _, SystemRandom};
+use holdfast_wire::token::random_bytes;
 
 use crate::client::{registry, rpc};
 use crate::exit::Exit;
@@ -109,11 +109,8 @@ fn key_file(args: &AddArgs, secret: &[u8]) -> String {
 
 fn secret(args: &AddArgs) -> Result<Vec<u8>, Failure> {
     let Some(path) = &args.secret_file else {
-        let mut secret = vec![0; SECRET];
-        let failed =
-            |_| Failure::error("the system's random number generator is unavailable".to_owned());
-        SystemRandom::new().fill(&mut secret).map_err(failed)?;
-        return Ok(secret);
+        let failed = || Failure::error("the system's random number generator is unavailable");
+        return random_bytes::<SECRET>().map(Vec::from).ok_or_else(failed);
     };
     let unreadable = |error| Failure::error(format!("cannot read {}: {error}", path.display()));
     let text = text_input::read(path).map_err(unreadable)?;

@@ -16,7 +16,6 @@ use super::coverage::Covered;
 use super::summary::Description;
 use super::{Approval, ApprovalRequest, ApprovalStatus, HeldChange};
 use crate::State;
-use crate::access::api_tokens;
 use crate::failover::commands::set_override::check_scope;
 use crate::log::command::{Command, Rejection, Reply};
 use crate::log::event::Event;
@@ -220,7 +219,7 @@ impl State {
     pub(crate) fn outdate_approvals_of(&mut self, work: &mut ApplyContext<'_>, holder: &str) {
         let subject = holder.replacen(' ', ":", 1);
         self.advance_approvals(work, |_, one| {
-            let is_own = api_tokens::subject(&one.request.requester) == subject;
+            let is_own = one.request.requester.subject() == subject;
             (is_own && one.held.is_some()).then_some(ApprovalStatus::Outdated)
         });
     }

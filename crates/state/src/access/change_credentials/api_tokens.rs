@@ -15,7 +15,6 @@ use super::invalid;
 use crate::State;
 use crate::access::api_tokens::{
     ActingToken, ApiToken, ApiTokenChange, ApiTokenStep, NewApiToken, StoredApiToken, TokenScope,
-    subject,
 };
 use crate::access::credentials::{CredentialChange, canonical_serial};
 use crate::access::rbac::Ask;
@@ -72,7 +71,7 @@ impl State {
             id: work.index,
             name: new.name.clone(),
             holder,
-            issuer: actor.token.as_ref().map_or_else(|| subject(actor), |it| it.issuer.clone()),
+            issuer: actor.token.as_ref().map_or_else(|| actor.subject(), |it| it.issuer.clone()),
             scope: new.scope.clone(),
             parent: actor.token.as_ref().map(|parent| parent.id),
             certificate: new.certificate.clone(),

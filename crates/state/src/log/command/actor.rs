@@ -46,6 +46,12 @@ impl Actor {
         Self { kind, name: name.into(), groups: Vec::new(), token: None }
     }
 
+    /// Returns the name of a user or workload as bindings write it, such as `user:ada`.
+    pub(crate) fn subject(&self) -> String {
+        let kind = if self.kind == ActorKind::Workload { "workload" } else { "user" };
+        format!("{kind}:{}", self.name)
+    }
+
     /// Returns the same identity, without the limits of an API token.
     #[must_use]
     pub fn without_token(&self) -> Self {

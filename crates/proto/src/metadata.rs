@@ -1,0 +1,22 @@
+//! The names of the gRPC metadata that agents and their clients exchange.
+
+/// In a request without TLS, the name that the client gives itself.
+pub const ACTOR_METADATA: &str = "x-holdfast-actor";
+/// In a request, a `ChangeNote`.
+pub const NOTE_METADATA: &str = "holdfast-note-bin";
+/// In a request, what identifies a change instead of its message, which a retry may rebuild.
+pub const INTENT_METADATA: &str = "holdfast-intent-bin";
+/// In a request, the group that must handle it. In a response, the region group that did.
+pub const GROUP_METADATA: &str = "holdfast-group";
+/// In a request, the object whose owner must handle it, such as `service/shop`.
+pub const ABOUT_METADATA: &str = "holdfast-about";
+/// In a request, a service that it declares, and that no other group may have.
+pub const DECLARES_METADATA: &str = "holdfast-declares";
+/// In a response, the log index that it includes.
+pub const INDEX_METADATA: &str = "x-holdfast-index";
+/// In a response, the names of the region groups, separated by commas, if there are any.
+pub const GROUPS_METADATA: &str = "holdfast-groups";
+/// In a response, the milliseconds that clients add to short timeouts, if the agents are far apart.
+pub const LEEWAY_METADATA: &str = "holdfast-leeway-ms";
+/// In a response with frozen data, the log index at which monitoring stopped.
+pub const STOPPED_METADATA: &str = "holdfast-monitoring-stopped";
