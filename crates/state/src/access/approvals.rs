@@ -76,7 +76,7 @@ pub struct ApprovalRequest {
     pub status: ApprovalStatus,
     /// Name of whoever decided; empty if no one has.
     pub reviewer: String,
-    /// Comment of the decision; may be empty.
+    /// Comment of the decision, or why the group closed the request; may be empty.
     pub comment: String,
 }
 
@@ -121,6 +121,12 @@ impl Approval {
     pub const MOST_BYTES: u64 = 4 << 20;
     /// Time after which the review of an emergency change is overdue.
     pub const REVIEW_WITHIN: Duration = Duration::from_secs(24 * 3600);
+
+    /// Returns the time at which the request expires or becomes overdue, if it still can.
+    pub(crate) fn due(&self) -> Option<Timestamp> {
+        let ApprovalRequest { status, due_at, .. } = &*self.request;
+        matches!(status, ApprovalStatus::Pending | ApprovalStatus::Unreviewed).then_some(*due_at)
+    }
 }
 
 impl ApprovalStatus {

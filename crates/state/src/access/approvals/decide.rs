@@ -8,6 +8,7 @@ use core::mem::take;
 use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_types::spec::spec_error;
 
+use super::request::REQUESTER_REVOKED;
 use super::{Approval, ApprovalDecision, ApprovalRequest, ApprovalStatus, HeldChange};
 use crate::State;
 use crate::log::command::{Entry, Rejection, Reply};
@@ -88,10 +89,10 @@ impl State {
             ..ApplyContext::new(work.index, &entry)
         };
         // Its own change must not make the request outdated.
-        let stored = Arc::make_mut(self.data.unindexed().approvals).remove(&request.id);
+        let stored = self.put_approval(request.id, None);
         let result = self.may(&entry.actor, &entry.command);
         let result = result.and_then(|_| self.execute_authorized(&mut own));
-        Arc::make_mut(self.data.unindexed().approvals).extend(stored.map(|it| (request.id, it)));
+        self.put_approval(request.id, stored);
         (work.happenings, work.touched, work.calls) = (own.happenings, own.touched, own.calls);
         result
     }
@@ -121,6 +122,13 @@ fn cannot_decide(request: &ApprovalRequest) -> Rejection {
             ("was already made as an emergency".into(), format!("holdfast approval review {id}"))
         }
         ApprovalStatus::Expired => ("has expired".into(), again()),
+        ApprovalStatus::Outdated if request.comment == REQUESTER_REVOKED => (
+            format!("is outdated: {REQUESTER_REVOKED}"),
+            format!(
+                "check that {} sent it, and have it requested again with a valid certificate",
+                request.requester.name
+            ),
+        ),
         ApprovalStatus::Outdated => {
             (format!("is outdated: {subject}, or something it depends on, has changed"), again())
         }

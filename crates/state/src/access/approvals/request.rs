@@ -23,6 +23,9 @@ use crate::pipeline::ApplyContext;
 use crate::resources::history::check_note;
 use crate::validate::{check_order, check_revision};
 
+/// The comment of a request that a revocation has closed.
+pub(super) const REQUESTER_REVOKED: &str = "a certificate of its requester was revoked";
+
 impl State {
     /// Handles an authorized command that a policy covers. Errors: it waits for an approval, or
     /// it is invalid.
@@ -169,48 +172,56 @@ impl State {
             _ => work.emit(service.as_ref(), event),
         }
         let id = request.id;
-        let all = Arc::make_mut(self.data.unindexed().approvals);
-        all.insert(id, Approval { request: request.into(), held: held.map(Arc::new) });
+        self.put_approval(id, Some(Approval { request: request.into(), held: held.map(Arc::new) }));
+        let all = &self.data.approvals;
         let closed =
             all.iter().filter(|(other, one)| **other != id && !one.request.status.is_open());
         let closed: Vec<u64> = closed.map(|(other, _)| *other).collect();
         if closed.len() >= Approval::MOST {
-            all.remove(&closed[0]);
+            self.put_approval(closed[0], None);
         }
         self.unchecked.changes = true;
     }
 
-    /// Gives the chosen requests a new status in the name of the group.
-    fn advance_approvals(
-        &mut self,
-        work: &mut ApplyContext<'_>,
-        next: impl Fn(&Self, &Approval) -> Option<ApprovalStatus>,
-    ) {
-        let advanced = self.data.approvals.values().filter_map(|one| {
-            let status = next(self, one)?;
-            Some(ApprovalRequest { status, ..ApprovalRequest::clone(&one.request) })
-        });
-        for request in advanced.collect::<Vec<_>>() {
-            self.keep_approval(work, request, None);
+    /// Expires pending requests, and marks late reviews as overdue.
+    pub(crate) fn expire_approvals(&mut self, work: &mut ApplyContext<'_>) {
+        while let Some(&(due, id)) = self.index.approval_dues.first()
+            && due <= self.data.at
+        {
+            let request = ApprovalRequest::clone(&self.data.approvals[&id].request);
+            let status = match request.status {
+                ApprovalStatus::Pending => ApprovalStatus::Expired,
+                _ => ApprovalStatus::Overdue,
+            };
+            self.keep_approval(work, ApprovalRequest { status, ..request }, None);
         }
     }
 
-    /// Expires pending requests, and marks late reviews as overdue.
-    pub(crate) fn expire_approvals(&mut self, work: &mut ApplyContext<'_>) {
-        self.advance_approvals(work, |state, one| match one.request.status {
-            _ if one.request.due_at > state.data.at => None,
-            ApprovalStatus::Pending => Some(ApprovalStatus::Expired),
-            ApprovalStatus::Unreviewed => Some(ApprovalStatus::Overdue),
-            _ => None,
+    /// Closes the chosen pending requests in the name of the group.
+    fn outdate_pending(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        comment: &str,
+        is_chosen: impl Fn(&Self, &ApprovalRequest, &HeldChange) -> bool,
+    ) {
+        let outdated = self.index.approval_dues.iter().filter_map(|(_, id)| {
+            let Approval { request, held } = self.data.approvals.get(id)?;
+            is_chosen(self, request, held.as_deref()?).then(|| ApprovalRequest {
+                status: ApprovalStatus::Outdated,
+                comment: comment.into(),
+                ..ApprovalRequest::clone(request)
+            })
         });
+        for request in outdated.collect::<Vec<_>>() {
+            self.keep_approval(work, request, None);
+        }
     }
 
     /// Closes the pending requests that were made for an earlier revision of a resource.
     pub(crate) fn outdate_approvals(&mut self, work: &mut ApplyContext<'_>, key: &DeclarationKey) {
         let subject = key.to_string();
-        self.advance_approvals(work, |state, one| {
-            let held = one.held.as_ref().filter(|_| one.request.subject == subject)?;
-            (state.basis(&held.command) != held.basis).then_some(ApprovalStatus::Outdated)
+        self.outdate_pending(work, "", |state, request, held| {
+            request.subject == subject && state.basis(&held.command) != held.basis
         });
     }
 
@@ -218,18 +229,13 @@ impl State {
     /// does not record its certificate, so any of them may have been sent with that one.
     pub(crate) fn outdate_approvals_of(&mut self, work: &mut ApplyContext<'_>, holder: &str) {
         let subject = holder.replacen(' ', ":", 1);
-        self.advance_approvals(work, |_, one| {
-            let is_own = one.request.requester.subject() == subject;
-            (is_own && one.held.is_some()).then_some(ApprovalStatus::Outdated)
+        self.outdate_pending(work, REQUESTER_REVOKED, |_, request, _| {
+            request.requester.subject() == subject
         });
     }
 
     /// Returns the next time at which a request expires or becomes overdue.
     pub(crate) fn next_approval_due(&self) -> Option<Timestamp> {
-        let requests = self.data.approvals.values().map(|one| &one.request);
-        let waiting = requests.filter(|request| {
-            matches!(request.status, ApprovalStatus::Pending | ApprovalStatus::Unreviewed)
-        });
-        waiting.map(|request| request.due_at).min()
+        self.index.approval_dues.first().map(|(due, _)| *due)
     }
 }

@@ -190,3 +190,17 @@ fn requests_are_bounded_and_an_emergency_always_has_room() {
     }
     assert_eq!(state.data.approvals.len(), Approval::MOST);
 }
+
+#[test]
+fn only_requests_that_can_still_expire_are_scheduled() {
+    let mut state = guarded();
+    let [first, second] = ["one", "two"].map(|reason| request(&mut state, pin(reason)));
+    approve(&mut state, first).expect("ben may pin it too");
+    let due = state.data.approvals[&second].request.due_at;
+    for state in [&state, &State::restore(state.snapshot().clone())] {
+        assert_eq!(Vec::from_iter(state.index.approval_dues.iter().copied()), [(due, second)]);
+    }
+    apply(&mut state, due, Command::AdvanceTime);
+    assert_eq!(state.data.approvals[&second].request.status, ApprovalStatus::Expired);
+    assert_eq!(state.next_approval_due(), None);
+}

@@ -91,6 +91,8 @@ pub(crate) struct Index {
     pub(crate) ends: BTreeSet<(Timestamp, ResourceKey)>,
     /// Time at which the phase of each open call is over.
     pub(crate) call_dues: BTreeSet<(Timestamp, CallId)>,
+    /// Time at which each approval request expires or becomes overdue, if it still can.
+    pub(crate) approval_dues: BTreeSet<(Timestamp, u64)>,
     /// References between resources, and the cost of their matchers.
     pub(crate) resources: ResourceIndex,
     /// Revisions in the order in which they are dropped.
@@ -141,6 +143,9 @@ impl Index {
         }
         index.rights_changed(data);
         index.call_dues.extend(data.calls.open.values().map(|call| (call.due, call.id)));
+        index
+            .approval_dues
+            .extend(data.approvals.iter().filter_map(|(id, one)| Some((one.due()?, *id))));
         for (key, alert) in &data.alerts {
             index.alerts.changed(key, None, Some(alert));
         }

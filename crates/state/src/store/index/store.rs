@@ -34,6 +34,7 @@ use super::objectives::indexed_objective;
 use super::services::IndexedService;
 use super::zones::IndexedZone;
 use super::{Index, reschedule};
+use crate::access::approvals::Approval;
 use crate::audit::chain::Head;
 use crate::cluster::membership::Membership;
 use crate::monitoring::region_outages::region_of;
@@ -84,7 +85,7 @@ macro_rules! split_snapshot {
 
 // A new field of the snapshot must be in one of the lists.
 split_snapshot! {
-    indexed: group audit_base zones overrides resources revisions alerts groups plans turned_at objectives calls;
+    indexed: group audit_base zones overrides resources revisions alerts groups plans turned_at objectives calls approvals;
     unindexed:
     generation: u64,
     index: u64,
@@ -110,7 +111,6 @@ split_snapshot! {
     sealing: Arc<crate::access::sealing::SealingState>,
     inheritance: Option<Arc<crate::regions::inherited_config::Inheritance>>,
     elevations: Arc<crate::access::elevation::Elevations>,
-    approvals: Arc<crate::access::approvals::Approvals>,
     drift: Arc<crate::resources::drift::Drifts>,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,
@@ -194,6 +194,19 @@ impl State {
     pub(crate) fn remove_call(&mut self, id: CallId) {
         let before = self.data.0.calls.open.remove(&id).map(|before| before.due);
         reschedule(&mut self.index.0.call_dues, &id, [before, None]);
+    }
+
+    /// Stores an approval request, or with `None` removes it. Returns the one that was stored.
+    pub(crate) fn put_approval(&mut self, id: u64, new: Option<Approval>) -> Option<Approval> {
+        let due = new.as_ref().and_then(Approval::due);
+        let all = Arc::make_mut(&mut self.data.0.approvals);
+        let before = match new {
+            Some(new) => all.insert(id, new),
+            None => all.remove(&id),
+        };
+        let dues = [before.as_ref().and_then(Approval::due), due];
+        reschedule(&mut self.index.0.approval_dues, &id, dues);
+        before
     }
 
     /// Remembers the test of a hook, in the place of the oldest if there are many.
