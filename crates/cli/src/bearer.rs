@@ -86,10 +86,11 @@ pub(crate) fn provider(challenge: &Challenge) -> Provider {
 /// Converts an error of the identity provider. `what` completes "cannot …".
 pub(crate) fn provider_failure(what: &str, error: &OidcError) -> Failure {
     let exit = if error.temporary { Exit::Unavailable } else { Exit::Denied };
-    // The HTTP client's advice is for agents.
-    let problem = error.problem.replace("add its CA to outbound.ca", "set SSL_CERT_FILE to its CA");
-    let next = error.next_step.replace("sign in again", "run `holdfast login` again");
-    Failure::new(exit, format!("cannot {what}: {problem}")).next(next)
+    let next = match error.next_step.as_str() {
+        OidcError::TRUST_CA => "set SSL_CERT_FILE to a file with its CA".to_owned(),
+        other => other.replace("sign in again", "run `holdfast login` again"),
+    };
+    Failure::new(exit, format!("cannot {what}: {}", error.problem)).next(next)
 }
 
 fn locked(login: &Mutex<Login>) -> MutexGuard<'_, Login> {

@@ -231,10 +231,19 @@ fn members(options: &Options, of_context: Vec<String>) -> Result<Vec<String>, Fa
 fn authenticated(tls: ContextTls, members: &[String], now: Timestamp) -> Result<Security, Failure> {
     let bearer = match (token_from_environment(tls.has_certificate())?, &tls.ca) {
         (Some(token), _) => Some(trusting(&tls)?.with_token(token)),
-        (None, Some(ca)) if !tls.has_certificate() => Bearer::trusting(ca)?.with_login(members),
+        (None, Some(ca)) if !tls.has_certificate() => {
+            Some(Bearer::trusting(ca)?.with_login(members).ok_or_else(not_logged_in)?)
+        }
         (None, _) => None,
     };
     bearer.map_or_else(|| mutual(tls, now), |bearer| Ok(Security::Bearer(Arc::new(bearer))))
+}
+
+fn not_logged_in() -> Failure {
+    Failure::usage("you are not logged in to these agents, and --cert and --key are missing").next(
+        "run `holdfast login`, set HOLDFAST_TOKEN, or use a certificate from `holdfast ca issue \
+         user NAME`",
+    )
 }
 
 fn trusting(tls: &ContextTls) -> Result<Bearer, Failure> {
@@ -402,6 +411,12 @@ mod tests {
         let connection = Connection::merge(&options(&[]), context, NOW).expect("complete");
         assert!(matches!(connection.security, Security::Mutual(_)));
         assert!(connection.only("10.0.0.2:7444").is_ok());
+
+        let (without_certificate, _) = text.split_once("cert =").expect("it has one");
+        std::fs::write(&file, without_certificate).expect("written");
+        let context = ContextFile::read(&file).expect("readable");
+        let failure = Connection::merge(&options(&[]), context, NOW).expect_err("no credential");
+        assert!(failure.message().starts_with("you are not logged in"), "{failure}");
 
         std::fs::write(&file, "endpoint = []").expect("written");
         let failure = ContextFile::read(&file).expect_err("unknown key");

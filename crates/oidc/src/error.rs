@@ -16,6 +16,9 @@ pub struct OidcError {
 }
 
 impl OidcError {
+    /// The next step for a provider whose CA is not trusted, as it applies to agents.
+    pub const TRUST_CA: &'static str = "add its CA to outbound.ca in the agents' configuration";
+
     pub(crate) fn new(problem: impl Into<String>, next_step: impl Into<String>) -> Self {
         Self { problem: problem.into(), next_step: next_step.into(), temporary: false }
     }
@@ -23,6 +26,22 @@ impl OidcError {
     /// Creates the error for a provider that cannot serve a request at the moment.
     pub(crate) fn unavailable(problem: impl Into<String>) -> Self {
         let next_step = "retry later, or use a client certificate meanwhile";
+        Self { temporary: true, ..Self::new(problem, next_step) }
+    }
+
+    /// Creates the error for a request that got no usable response; `why` is the HTTP client's.
+    pub(crate) fn unreachable(issuer: &str, why: &str) -> Self {
+        let next_step = if why.contains("UnknownIssuer") {
+            Self::TRUST_CA
+        } else if why.contains("invalid peer certificate") {
+            "correct the provider's certificate, and use a client certificate meanwhile"
+        } else {
+            return Self::unavailable(format!(
+                "the identity provider {issuer} is unavailable: {why}"
+            ));
+        };
+        let why = why.replace("; add its CA to outbound.ca", "");
+        let problem = format!("the identity provider {issuer} is not trusted: {why}");
         Self { temporary: true, ..Self::new(problem, next_step) }
     }
 
@@ -35,4 +54,22 @@ impl OidcError {
 /// Quotes untrusted text: shortened, with control characters escaped.
 pub(crate) fn quoted(text: &str) -> String {
     format!("{:?}", text.chars().take(LONGEST_QUOTE).collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_outage_advises_a_retry() {
+        for (why, advice) in [
+            ("invalid peer certificate: UnknownIssuer; add its CA to outbound.ca", "add its CA"),
+            ("invalid peer certificate: certificate expired", "correct the provider's"),
+            ("it responded with status 502", "retry later"),
+        ] {
+            let error = OidcError::unreachable("https://id.test", why);
+            assert!(error.next_step.starts_with(advice), "{error}");
+            assert!(!error.problem.contains("outbound.ca"), "{error}");
+        }
+    }
 }

@@ -142,8 +142,7 @@ impl Provider {
             ) => reason,
             Err(Delivery::Done(_)) => "it sent no response".to_owned(),
         };
-        let issuer = &self.issuer;
-        Err(OidcError::unavailable(format!("the identity provider {issuer} is unavailable: {why}")))
+        Err(OidcError::unreachable(&self.issuer, &why))
     }
 }
 

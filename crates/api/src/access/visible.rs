@@ -71,15 +71,19 @@ impl Caller {
         object: &str,
         has: &dyn Fn(&ReadScope) -> bool,
     ) -> Result<(), Refusal> {
-        if self.scope.as_ref().is_none_or(has) {
-            return Ok(());
-        }
-        Err(Refusal::new(
-            Code::PermissionDenied,
-            "PERMISSION_DENIED",
-            format!("{object} is outside the scopes that {} may read", self.actor.name),
-            "check the name and its namespace, or ask an admin to extend `on` of your binding",
-        ))
+        let Some(scope) = self.scope.as_ref().filter(|scope| !has(scope)) else { return Ok(()) };
+        let (problem, remedy) = match &self.actor.token {
+            Some(token) if has(&scope.without_token()) => (
+                format!("{object} is outside the scope of API token {}", token.id),
+                "create a token with a wider --on",
+            ),
+            _ => (
+                format!("{object} is outside the scopes that {} may read", self.actor.name),
+                "ask an admin to extend `on` of your binding",
+            ),
+        };
+        let next_step = format!("check the name and its namespace, or {remedy}");
+        Err(Refusal::new(Code::PermissionDenied, "PERMISSION_DENIED", problem, next_step))
     }
 }
 

@@ -162,6 +162,9 @@ async fn a_token_acts_within_its_scope_and_the_audit_log_names_it() {
     let mut registry = agent.registry().await;
     let denied = registry.delete_service(delete("cart")).await.expect_err("out of scope");
     check(&denied, Code::PermissionDenied, "PERMISSION_DENIED", "the scope of API token");
+    let cart = pb::GetServiceRequest { service: "cart".into(), ..Default::default() };
+    let denied = registry.get_service(bearing(&secret, cart)).await.expect_err("out of scope");
+    check(&denied, Code::PermissionDenied, "PERMISSION_DENIED", "a token with a wider --on");
     registry.delete_service(delete("shop")).await.expect("in scope");
 
     let filter = Some(pb::AuditFilter { kind: "service.deleted".into(), ..Default::default() });

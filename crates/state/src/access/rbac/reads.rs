@@ -62,6 +62,12 @@ impl ReadScope {
             && self.token.as_ref().is_none_or(|scope| scope.covers(object))
     }
 
+    /// Returns the limit that the bindings alone set.
+    #[must_use]
+    pub fn without_token(&self) -> Self {
+        Self { grants: self.grants.clone(), token: None }
+    }
+
     /// Returns `true` if the scope has this service.
     pub fn has_service(&self, id: &ServiceId) -> bool {
         self.has(&format!("service/{id}"))
