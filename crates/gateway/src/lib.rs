@@ -19,6 +19,7 @@ mod methods;
 mod openapi;
 mod query;
 mod request;
+mod weights;
 
 pub use call::Gateway;
 pub use error::error_response;

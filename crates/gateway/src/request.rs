@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::error::ApiError;
 use crate::methods::Method;
-use crate::{json, query};
+use crate::{json, query, weights};
 
 /// The largest request body.
 pub const MAX_BODY_BYTES: usize = 2 * 1024 * 1024;
@@ -40,6 +40,7 @@ pub(crate) async fn message(
         false if query.is_empty() => json::parse(input, &body)?,
         false => return Err(ApiError::invalid("query", "POST takes its fields in the body")),
     };
+    weights::fill(&mut message, &body);
     if let (Some(cursor), Some(last)) = (method.cursor(), head.headers.get(LAST_EVENT_ID)) {
         let last = last.to_str().ok().and_then(|text| text.parse().ok());
         let last =
@@ -137,6 +138,23 @@ mod tests {
         let filter = message.filter.expect("a filter");
         assert_eq!((&*filter.kind, filter.from_ms), ("token.*", Some(5)));
         assert_eq!(message.after_sequence, Some(9));
+    }
+
+    #[tokio::test]
+    async fn a_registration_without_a_weight_has_weight_one() {
+        let body = r#"{"endpoint":{"name":"a"}}"#;
+        let one = read(request("POST", "RegistryService/RegisterEndpoint", body)).await;
+        let one: pb::RegisterEndpointRequest =
+            one.expect("valid").transcode_to().expect("its type");
+        assert_eq!(one.endpoint.map(|it| it.weight), Some(1));
+
+        let body = r#"{"endpoints":[
+            {"endpoint":{"weight":0}}, {"endpoint":{}}, {"endpoint":{"weight":7}}, {}
+        ]}"#;
+        let all = read(request("POST", "RegistryService/RegisterLeased", body)).await;
+        let all: pb::RegisterLeasedRequest = all.expect("valid").transcode_to().expect("its type");
+        let weights = all.endpoints.into_iter().map(|one| one.endpoint.map(|it| it.weight));
+        assert_eq!(Vec::from_iter(weights), [Some(0), Some(1), Some(7), None]);
     }
 
     #[tokio::test]
