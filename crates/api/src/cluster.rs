@@ -349,6 +349,7 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
         xdp_problems: xdp_fallbacks.iter().map(xdp_problem).collect(),
         dns_providers: facts.dns_providers(),
         xds_problems: facts.xds_problems(),
+        identity_provider_problem: facts.identity_provider_problem().unwrap_or_default(),
         xdp_fallbacks,
         checkpoint_problem: facts.checkpoint_problem().unwrap_or_default(),
         started_at_ms: identity.started_at.0,

@@ -118,6 +118,10 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn xds_problems(&self) -> Vec<holdfast_wire::pb::v1::XdsProblem> {
         Vec::new()
     }
+    /// Why this node could not fetch the identity provider's keys at its last attempt.
+    fn identity_provider_problem(&self) -> Option<String> {
+        None
+    }
     /// The latest alteration that was found in the audit store within a day.
     fn audit_alteration(&self) -> Option<String> {
         None

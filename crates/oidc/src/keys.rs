@@ -126,8 +126,7 @@ impl Provider {
     }
 
     /// Returns why the last attempt to fetch the keys failed, if it did.
-    #[cfg(test)]
-    pub(crate) fn failure(&self) -> Option<OidcError> {
+    pub fn failure(&self) -> Option<OidcError> {
         self.keys.lock().failure.clone()
     }
 

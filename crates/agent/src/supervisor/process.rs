@@ -354,6 +354,10 @@ impl NodeFacts for AgentFacts {
         self.providers().statuses()
     }
 
+    fn identity_provider_problem(&self) -> Option<String> {
+        Some(self.identity_provider().get()?.failure()?.problem)
+    }
+
     fn audit_alteration(&self) -> Option<String> {
         crate::audit::scrub::latest(&self.replicas().audit, SystemClock.now())
     }

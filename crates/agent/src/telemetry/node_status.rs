@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_audit::{AuditCheckpoint, AuditLog, Health};
@@ -12,6 +12,7 @@ use holdfast_failover::answers::Answers;
 use holdfast_failover::decision::{Basis, BlockReason};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
+use holdfast_oidc::Provider as IdentityProvider;
 use holdfast_probe::{LONGEST_DOUBT, Sentinels as _};
 use holdfast_state::view::CopyStatus;
 use holdfast_types::Timestamp;
@@ -48,6 +49,7 @@ pub struct AgentFacts {
     sources: Arc<StatusSources>,
     checkpoint_problems: Arc<CheckpointProblems>,
     xds: Arc<XdsStatus>,
+    identity_provider: Arc<OnceLock<Arc<IdentityProvider>>>,
 }
 
 /// What facts are made of.
@@ -100,6 +102,7 @@ impl AgentFacts {
             sources: Arc::new(sources),
             checkpoint_problems: Arc::default(),
             xds: Arc::default(),
+            identity_provider: Arc::default(),
         }
     }
 
@@ -161,6 +164,11 @@ impl AgentFacts {
     /// Why xDS clients do not follow this agent.
     pub(crate) fn xds(&self) -> &Arc<XdsStatus> {
         &self.xds
+    }
+
+    /// The identity provider, which is set when the API starts.
+    pub(crate) fn identity_provider(&self) -> &OnceLock<Arc<IdentityProvider>> {
+        &self.identity_provider
     }
 
     /// Why stores did not take the last checkpoint.

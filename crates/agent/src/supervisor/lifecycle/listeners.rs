@@ -84,6 +84,7 @@ pub(super) fn serve_api(
     crate::integrations::xds::begin(&agent.context(), facts.config(), tls, facts.xds().clone());
     let (mut config, deps) = api_of(agent, facts, parts, &stop);
     if let Some(provider) = SingleSignOn::begin(&agent.context(), facts.config(), clock.clone()) {
+        facts.identity_provider().get_or_init(|| provider.provider.clone());
         config.identity_provider = Some(provider.clone());
         console_listener::begin(&agent.tasks, facts.config(), provider, local, clock);
     }

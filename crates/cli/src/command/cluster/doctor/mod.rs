@@ -26,6 +26,7 @@ mod retention;
 mod secrets;
 mod services;
 mod signing;
+mod single_sign_on;
 mod xdp;
 mod xds;
 mod zones;
@@ -143,6 +144,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(checks::disks(&survey));
     findings.extend(checks::replicas(&survey));
     findings.extend(evidence::judge(&survey));
+    findings.extend(single_sign_on::judge(&survey));
     findings.extend(region_answers::judge(&survey));
     findings.extend(xdp::judge(&survey));
     findings.extend(providers::judge(&survey));
