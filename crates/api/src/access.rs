@@ -15,6 +15,7 @@ mod binding_expiry;
 pub(crate) mod check_secrets;
 pub(crate) mod credentials;
 pub(crate) mod elevations;
+pub(crate) mod emergency;
 mod identity;
 mod inherited;
 pub(crate) mod key_rotation;
@@ -45,6 +46,7 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 use tower::Layer;
 
+use self::emergency::EmergencyReceipt;
 use crate::consensus::Consensus;
 use crate::failover::offline_backend::OfflineDesk;
 use crate::regions::rbac_sync::RbacSync;
@@ -417,7 +419,7 @@ where
         self.inner.poll_ready(context)
     }
 
-    fn call(&mut self, request: Request<Body>) -> Self::Future {
+    fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         let need = Need::of(request.uri().path());
         if let Some(Caller { actor, .. }) = request.extensions().get::<Caller>()
             && let Err(refusal) = self.access.check_agent(actor, need, request.uri().path())
@@ -429,10 +431,20 @@ where
                 Ok(status.into_http())
             });
         }
-        if self.access.heir.is_some() && inherited::needs_heritage(need, request.uri().path()) {
-            return Box::pin(self.clone().after_heritage(need, request));
-        }
-        self.checked(need, request)
+        let receipt = EmergencyReceipt::default();
+        request.extensions_mut().insert(receipt.clone());
+        let responding: Self::Future = if self.access.heir.is_some()
+            && inherited::needs_heritage(need, request.uri().path())
+        {
+            Box::pin(self.clone().after_heritage(need, request))
+        } else {
+            self.checked(need, request)
+        };
+        Box::pin(async move {
+            let mut response = responding.await?;
+            receipt.add_to(response.headers_mut());
+            Ok(response)
+        })
     }
 }
 

@@ -46,7 +46,7 @@ impl Registry {
         &self,
         call: Call<Streaming<pb::ApplyLargeZoneRequest>>,
     ) -> Result<(Call<pb::ApplyZoneRequest>, FairPermit), Status> {
-        let Call { caller, within, note, intent, mut body } = call;
+        let Call { caller, within, note, intent, receipt, mut body } = call;
         let begun = Instant::now();
         let late = |_| -> Status {
             let why = "the zone did not arrive in time, or other clients are uploading large zones";
@@ -71,7 +71,7 @@ impl Registry {
         };
         let (body, place) = timeout(within.min(GATHERING), gathered).await.map_err(late)??;
         let within = within.saturating_sub(begun.elapsed());
-        Ok((Call { caller, within, note, intent, body }, place))
+        Ok((Call { caller, within, note, intent, receipt, body }, place))
     }
 
     pub(crate) async fn write_zone(

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
 use holdfast_proto::metadata::{
-    ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, INDEX_METADATA,
-    NOTE_METADATA,
+    ABOUT_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA, GROUPS_METADATA,
+    INDEX_METADATA, NOTE_METADATA,
 };
 use prost::Message as _;
 use prost_reflect::MessageDescriptor;
@@ -30,7 +30,8 @@ pub(crate) const NOTE_PREFIX: &str = "holdfast-note-";
 /// The response header with the id of a change.
 pub(crate) const REQUEST_ID: &str = "holdfast-request-id";
 /// Response metadata that becomes headers of the same name.
-const RESPONSE: [&str; 4] = [INDEX_METADATA, GROUP_METADATA, GROUPS_METADATA, "www-authenticate"];
+const RESPONSE: [&str; 5] =
+    [INDEX_METADATA, GROUP_METADATA, GROUPS_METADATA, EMERGENCY_METADATA, "www-authenticate"];
 
 pub(crate) fn change_note() -> MessageDescriptor {
     POOL.get_message_by_name("holdfast.v1.ChangeNote").expect("the public API has this message")

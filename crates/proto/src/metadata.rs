@@ -20,3 +20,5 @@ pub const GROUPS_METADATA: &str = "holdfast-groups";
 pub const LEEWAY_METADATA: &str = "holdfast-leeway-ms";
 /// In a response with frozen data, the log index at which monitoring stopped.
 pub const STOPPED_METADATA: &str = "holdfast-monitoring-stopped";
+/// In a response, the id of the approval request that records the change as an emergency.
+pub const EMERGENCY_METADATA: &str = "holdfast-emergency-request";

@@ -164,7 +164,7 @@ fn a_failover_in_a_region_group_waits_for_a_second_person_unless_it_is_an_emerge
         answers(&us)?;
 
         let ([emergency], [review]) = (APPROVALS.steps(4)?, APPROVALS.steps(5)?);
-        has(by("op", &emergency)?, &["exit 0"])?;
+        has(by("op", &emergency)?, &["holdfast approval review", "exit 0"])?;
         answers(&eu)?;
         await_alert(&ear, "EmergencyChange", "firing")?;
         let open = scene.cluster.cli(&["approval", "list", "--in", "eu", "-o", "json"])?.json()?;

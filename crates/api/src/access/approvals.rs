@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_state::access::approvals::{Approval, ApprovalDecision};
 use holdfast_state::resources::revision::{Declaration, Note};
-use holdfast_state::{Command, View};
+use holdfast_state::{Command, Rejection, View};
 use holdfast_types::logic_version::SECOND_PERSON_APPROVAL;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -15,6 +15,7 @@ use tonic::{Request, Response, Status};
 use super::check_secrets;
 use crate::audit::attester::has_secret;
 use crate::resources::revisions::in_force;
+use crate::server::bearer::{INVALID_TOKEN, recheck_api_token};
 use crate::server::caller::Caller;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
@@ -82,12 +83,20 @@ impl Approvals {
         pb::ApprovalEntry { current, proposed, ..entry(view, caller, approval) }
     }
 
-    /// Waits for the freezes that might refuse a pending change. Errors: one is not scheduled.
-    async fn await_freezes(&self, id: u64, within: Duration) -> Result<(), Refusal> {
-        let held = self.0.latest().approvals.get(&id).and_then(|one| one.held.clone());
-        match held {
-            Some(held) => self.0.await_freezes(&held.command, within).await,
-            None => Ok(()),
+    /// Waits for the freezes that might refuse a pending change. Errors: one is not scheduled, or
+    /// the requester's API token is gone, which the state of a region group cannot know.
+    async fn prepare_approval(&self, id: u64, within: Duration) -> Result<(), Refusal> {
+        // The request must not be missed because this agent lags.
+        let stored = self.0.read(within).await?.approvals.get(&id).cloned();
+        let Some(Approval { request, held: Some(held) }) = stored else { return Ok(()) };
+        let global = self.0.heir.as_ref().map_or(&self.0.deps.agreement, |heir| &heir.global);
+        match recheck_api_token(&**global, &request.requester) {
+            Ok(()) => self.0.await_freezes(&held.command, within).await,
+            Err(refusal) if refusal.reason() != INVALID_TOKEN => Err(refusal),
+            Err(_) => Err(Refusal::from(Rejection::Approval {
+                problem: format!("the API token that sent request {id} has expired or was revoked"),
+                next_step: format!("holdfast approval reject {id}"),
+            })),
         }
     }
 }
@@ -121,7 +130,7 @@ impl ApprovalService for Approvals {
         let decision = ApprovalDecision::from_proto(call.body.decision)
             .map_err(|_| Refusal::field("decision", "it is approve, reject or review"));
         if matches!(decision, Ok(ApprovalDecision::Approve)) {
-            self.await_freezes(id, call.within).await?;
+            self.prepare_approval(id, call.within).await?;
         }
         let command = decision.map(|decision| Command::DecideApproval { id, decision, comment });
         let index = self.0.change(&call, &call.body.request_id, command).await?.index;

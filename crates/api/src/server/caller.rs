@@ -27,6 +27,7 @@ use tonic::metadata::BinaryMetadataValue;
 use tonic::service::Interceptor;
 use tonic::{Code, Request, Status};
 
+use crate::access::emergency::EmergencyReceipt;
 use crate::audit::attester::Attester;
 use crate::server::bearer::{AUTHORIZATION, BearerAuth, INVALID_TOKEN};
 use crate::server::connections::Origin;
@@ -97,6 +98,7 @@ pub(crate) struct Call<T> {
     pub(crate) note: Note,
     /// Hash of [`INTENT_METADATA`].
     pub(crate) intent: Option<Hash>,
+    pub(crate) receipt: EmergencyReceipt,
     pub(crate) body: T,
 }
 
@@ -117,7 +119,8 @@ impl<T> Call<T> {
             .metadata()
             .get_bin(INTENT_METADATA)
             .map(|value| Hash::of(value.as_encoded_bytes()));
-        Ok(Self { caller, within, note, intent, body: request.into_inner() })
+        let receipt = request.extensions().get::<EmergencyReceipt>().cloned().unwrap_or_default();
+        Ok(Self { caller, within, note, intent, receipt, body: request.into_inner() })
     }
 }
 

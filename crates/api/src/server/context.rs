@@ -185,6 +185,9 @@ impl Context {
         let outcome = self.deps.agreement.propose(proposal, call.within).await;
         let outcome = outcome.map_err(|error| self.unavailable(error))?;
         let reply = outcome.result?;
+        if !call.note.emergency.is_empty() {
+            call.receipt.note(self, outcome.index).await;
+        }
         Ok(Changed { index: outcome.index, reply })
     }
 

@@ -76,7 +76,11 @@ async fn with_an_admin(node: &Node, authority: &Authority) -> ResourceServiceCli
     root
 }
 
-fn resource(kind: &str, name: &str, spec: &[(&str, &[&str])]) -> api::ApplyResourceRequest {
+pub(super) fn resource(
+    kind: &str,
+    name: &str,
+    spec: &[(&str, &[&str])],
+) -> api::ApplyResourceRequest {
     use prost_types::value::Kind;
     let text = |text: &str| prost_types::Value { kind: Some(Kind::StringValue(text.to_owned())) };
     let value = |texts: &[&str], is_list: bool| match texts {

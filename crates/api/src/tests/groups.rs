@@ -28,7 +28,7 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
-use super::access::{binding, person};
+use super::access::{binding, person, resource};
 use super::bearer::{bearing, create, revoke, uncertified, wish};
 use super::fixture::{Node, Replica, apply, apply_zone, deps, id, service};
 use super::refusals::check;
@@ -416,4 +416,47 @@ async fn a_region_group_refuses_tokens_until_it_is_upgraded() {
     check(&refused, Code::Unavailable, "GROUP_NOT_UPGRADED", "client certificate");
     decide(&pair.region, Actor::system(), Command::RaiseLogicVersion { version });
     client.list_services(request()).await.expect("the group is upgraded");
+}
+
+#[tokio::test]
+async fn an_emergency_names_its_request_and_a_revoked_token_gets_no_approval() {
+    use holdfast_wire::pb::metadata::{EMERGENCY_METADATA, NOTE_METADATA};
+    use holdfast_wire::pb::v1::approval_service_client::ApprovalServiceClient;
+
+    let pair = Pair::start().await;
+    let root = pair.person(&pair.near, "root").await;
+    let mut resources = ResourceServiceClient::new(root.clone());
+    resources.apply_resource(binding("ada", "admin", "user:ada")).await.expect("root may");
+    resources.apply_resource(resource("ApprovalPolicy", "all", &[])).await.expect("root may");
+    let (token, secret) = create(&root, wish(&["declare"], &[])).await;
+    let delete = || {
+        let service = "shop".to_owned();
+        in_eu(pb::DeleteServiceRequest { request_id: id(), service, ..Default::default() })
+    };
+    let latest = || *view(&pair.region).approvals.keys().next_back().expect("a request");
+
+    let mut request = bearing(&secret, delete().into_inner());
+    request.metadata_mut().insert(GROUP_METADATA, "eu".parse().expect("ASCII"));
+    let mut bot = RegistryServiceClient::new(uncertified(&pair.near, &pair.authority).await);
+    let held = bot.delete_service(request).await.expect_err("it waits");
+    check(&held, Code::FailedPrecondition, "APPROVAL_REQUIRED", "second person");
+    revoke(&root, token).await;
+    let decision = pb::ApprovalDecision::Approve.into();
+    let approve = pb::DecideApprovalRequest {
+        request_id: id(),
+        id: latest(),
+        decision,
+        ..Default::default()
+    };
+    let mut ada = ApprovalServiceClient::new(pair.person(&pair.near, "ada").await);
+    let refused = ada.decide_approval(in_eu(approve)).await.expect_err("its token is revoked");
+    check(&refused, Code::FailedPrecondition, "APPROVAL", "holdfast approval reject");
+
+    let mut request = delete();
+    let note = pb::ChangeNote { emergency: "fire".into(), ..Default::default() }.encode_to_vec();
+    request.metadata_mut().insert_bin(NOTE_METADATA, MetadataValue::from_bytes(&note));
+    let mut far = RegistryServiceClient::new(pair.person(&pair.far, "root").await);
+    let done = far.delete_service(request).await.expect("an emergency does not wait");
+    let named = done.metadata().get(EMERGENCY_METADATA).and_then(|id| id.to_str().ok());
+    assert_eq!(named, Some(latest().to_string().as_str()));
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::metadata::{
-    ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, LEEWAY_METADATA,
-    STOPPED_METADATA,
+    ABOUT_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA, GROUPS_METADATA,
+    LEEWAY_METADATA, STOPPED_METADATA,
 };
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::watch;
@@ -173,6 +173,13 @@ impl Client {
             note(&format!(
                 "warning: monitoring stopped{group} at log index {index}, so alerts, SLOs and \
                  incidents are frozen (holdfast doctor)"
+            ));
+        }
+        if let Some(id) = text(EMERGENCY_METADATA) {
+            let group = text(GROUP_METADATA).map(|it| format!(" --in {it}")).unwrap_or_default();
+            note(&format!(
+                "emergency change recorded as request {id}; another person must run `holdfast \
+                 approval review {id}{group}`"
             ));
         }
         if let Some(warning) = self.aim.told.left_out() {
