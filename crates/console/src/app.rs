@@ -24,7 +24,7 @@ use crate::{Grafana, actions, pages};
 
 /// Most pages that are rendered at once; further ones wait.
 const PAGES_AT_ONCE: usize = 8;
-/// Most changes at once. They do not wait for pages.
+/// Most changes that are planned at once. They do not wait for pages.
 const CHANGES_AT_ONCE: usize = 8;
 /// Most bytes of a form.
 const FORM_BYTES: usize = 16 * 1024;
@@ -123,9 +123,9 @@ impl Pages {
     }
 
     async fn submit(&self, viewer: &Viewer, form: Query) -> Response {
-        let _turn = self.0.changes.acquire().await;
+        let turn = self.0.changes.acquire().await.ok();
         match Visit::begin(&self.0, viewer, "change", form).await {
-            Ok(visit) => actions::submit(visit).await,
+            Ok(visit) => actions::submit(visit, turn).await,
             Err(response) => *response,
         }
     }

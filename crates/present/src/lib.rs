@@ -1,6 +1,6 @@
 //! Turns API responses into what operators see, so that the CLI and the console say the same.
 //!
-//! Everything here is a pure function of protobuf messages: it sends nothing and reads no clock.
+//! It opens no connection and reads no clock. [`traffic::execute`] makes its calls through the caller's client.
 
 pub mod duration;
 pub mod events;

@@ -1,10 +1,11 @@
-//! Manual failovers, failbacks and drains: which steps they take. The caller reads the state and sends the steps.
+//! Manual failovers, failbacks and drains: which steps they take, and how these are sent.
 //!
 //! ```text
-//! Situation ─▶ failover, failback, drain, undrain ─▶ Change ─▶ predict ─▶ (send) ─▶ verify
+//! Situation ─▶ failover, failback, drain, undrain ─▶ Change ─▶ predict ─▶ execute ─▶ verify
 //! ```
 
 mod change;
+mod execute;
 mod outcome;
 mod records;
 mod scope;
@@ -13,6 +14,7 @@ mod situation;
 pub use change::{
     Change, FAILOVER_REASON, Goal, RETURN_PIN, Step, drain, failback, failover, undrain,
 };
+pub use execute::{Incomplete, Options, Transport, execute, has_switched};
 pub use outcome::{predict, verify};
 pub use records::{DnsChange, derived};
 pub use scope::Scope;

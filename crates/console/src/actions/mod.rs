@@ -21,6 +21,7 @@ use holdfast_types::RequestId;
 use holdfast_types::hash::Hash;
 use holdfast_wire::pb::v1 as pb;
 use prost::Message as _;
+use tokio::sync::SemaphorePermit;
 use tonic::Code;
 
 pub(crate) use self::incidents::note_form;
@@ -151,7 +152,9 @@ pub(crate) async fn prepare(visit: &Visit<'_>) -> Result<Screen, Problem> {
 }
 
 /// Makes the change that a form confirms.
-pub(crate) async fn submit(mut visit: Visit<'_>) -> Response {
+///
+/// `turn` ends once it is planned, so that slow switchovers do not hold up other changes.
+pub(crate) async fn submit(mut visit: Visit<'_>, turn: Option<SemaphorePermit<'_>>) -> Response {
     if visit.query.get("request").is_empty() {
         visit.query.set("request", &uuid::Uuid::new_v4().to_string());
     }
@@ -166,6 +169,7 @@ pub(crate) async fn submit(mut visit: Visit<'_>) -> Response {
         Ok(planned) => planned,
         Err(problem) => return visit.finish(pages::failed(&visit, problem)).await,
     };
+    drop(turn);
     let sent = match (incomplete(&visit.query, &action), &mut action.plan) {
         _ if !visit.query.get("preview").is_empty() => Err(None),
         (_, Err(_)) => Err(None),

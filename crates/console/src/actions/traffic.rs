@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use holdfast_present::humanize;
-use holdfast_present::traffic::{self, Change, Goal, RETURN_PIN, Scope, Situation, Step};
-use holdfast_types::PoolName;
+use holdfast_present::traffic::{
+    self, Change, Goal, Incomplete, Options, Scope, Situation, Step, Transport,
+};
 use holdfast_types::time::millis;
+use holdfast_types::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 use pb::order::Order;
 use tonic::Code;
@@ -19,7 +21,7 @@ use crate::query::Query;
 use crate::view::{Cell, Entry, Field, Part, capital};
 use crate::visit::Visit;
 
-/// How long further steps wait for a new writer. The switchover itself continues afterwards.
+/// How long a change waits for a new writer. The switchover itself continues afterwards.
 const SWITCHOVER_WAIT: Duration = Duration::from_secs(30);
 const SWITCHOVER_POLL: Duration = Duration::from_millis(200);
 
@@ -116,120 +118,103 @@ async fn plan(data: ServiceData, change: Change, form: &Query) -> Result<Plan, P
             ("Afterwards", shown(records.after)),
         ]));
     }
-    let reason = change.reason(Some(form.get("reason")).filter(|given| !given.is_empty()));
-    let sender = Sender { api: data.api, now: data.now, change, reason, form: form.clone() };
-    Ok(Plan { preview, send: sender.send().boxed() })
+    let options = Options {
+        reason: Some(form.get("reason").to_owned()).filter(|given| !given.is_empty()),
+        ticket: form.get("ticket").to_owned(),
+        override_rules: Vec::new(),
+    };
+    let ServiceData { api, now, .. } = data;
+    let calls = Calls { api, service: now.spec.id.clone(), at_ms: now.at_ms, form: form.clone() };
+    let send = async move {
+        match traffic::execute(&calls, &now, &change, &options).await {
+            Ok(_) => Ok(None),
+            Err(incomplete) => Err(explain(incomplete, &change.steps)),
+        }
+    };
+    Ok(Plan { preview, send: send.boxed() })
 }
 
-struct Sender {
+/// Adds to an error what was done before it, and what else waits for an approval.
+fn explain(incomplete: Incomplete<Problem>, steps: &[Step]) -> Problem {
+    let Incomplete { error, done, later, must_repeat } = incomplete;
+    let mut sentences = vec![error.message.clone()];
+    sentences.extend(steps[..done].iter().map(|step| format!("Already done: {step}")));
+    sentences.extend(later.iter().map(|problem| format!("Then: {}", problem.message)));
+    if must_repeat {
+        sentences.push("Have the requests approved in this order, then repeat this change".into());
+    }
+    Problem { message: sentences.join(". "), ..error }
+}
+
+struct Calls {
     api: Api,
-    now: Situation,
-    change: Change,
-    reason: String,
+    service: ServiceId,
+    at_ms: u64,
     form: Query,
 }
 
-impl Sender {
-    async fn send(self) -> Result<Option<String>, Problem> {
-        for (done, step) in self.change.steps.iter().enumerate() {
-            let has_more = done + 1 < self.change.steps.len();
-            self.step(step, has_more).await.map_err(|problem| match done {
-                0 => problem,
-                _ => Problem {
-                    message: format!("step {} failed: {}", done + 1, problem.message),
-                    ..problem
-                },
-            })?;
-        }
-        if !self.change.steps.iter().any(|step| matches!(step, Step::Switchover(_))) {
-            traffic::verify(&self.read().await?, &self.change)?;
-        }
-        Ok(None)
-    }
-
-    async fn step(&self, step: &Step, has_more: bool) -> Result<(), Problem> {
-        let (service, reason) = (self.now.spec.id.to_string(), self.reason.clone());
-        match step {
-            Step::Clear(one) => self.clear(one.id).await,
-            Step::Unpin(_) => {
-                let request_id = request_id(&self.form, "unpin");
-                let request = pb::EndPlacementRequest { request_id, service, reason, group: 0 };
-                unless_gone(rpc!(self.api, overrides.end_placement(request)).await)
-            }
-            Step::Drain(scope, lasting) => {
-                self.set(Order::Drain(scope.to_proto()), *lasting).await.map(drop)
-            }
-            // A better pool that is pinned while it is up stays in charge after the pin is cleared.
-            Step::Return(pool) if self.read().await?.needs_pin_to_return(pool) => {
-                self.clear(self.set(Order::Pin(pool.to_string()), RETURN_PIN).await?).await
-            }
-            Step::Return(_) => Ok(()),
-            Step::Switchover(pool) => {
-                if self.now.next_writer().or(self.now.current()).is_none_or(|it| it.name != *pool) {
-                    let (request_id, pool) =
-                        (request_id(&self.form, "switchover"), pool.to_string());
-                    let request = pb::SwitchoverRequest {
-                        request_id,
-                        service,
-                        pool,
-                        reason,
-                        ..<_>::default()
-                    };
-                    rpc!(self.api, overrides.switchover(request)).await?;
-                }
-                if has_more { self.await_writer(pool).await } else { Ok(()) }
-            }
-        }
-    }
-
-    async fn read(&self) -> Result<Situation, Problem> {
-        let id = self.now.spec.id.to_string();
-        Ok(ServiceData::read_from(self.api.clone(), &id, CONFIRMED, self.now.at_ms).await?.now)
-    }
-
-    async fn set(&self, order: Order, lasting: Duration) -> Result<u64, Problem> {
-        let order = Some(pb::Order { order: Some(order) });
-        let request = pb::SetOverrideRequest {
-            request_id: request_id(&self.form, &humanize::order(order.as_ref())),
-            service: self.now.spec.id.to_string(),
-            order,
-            reason: self.reason.clone(),
-            lasting_ms: millis(lasting),
-            ticket: self.form.get("ticket").to_owned(),
-            failover: matches!(self.change.goal, Goal::Failover(_)),
-            ..<_>::default()
-        };
-        Ok(rpc!(self.api, overrides.set_override(request)).await?.id)
-    }
-
-    async fn clear(&self, id: u64) -> Result<(), Problem> {
-        let request_id = request_id(&self.form, &format!("clear {id}"));
-        let request = pb::ClearOverrideRequest { request_id, id, reason: self.reason.clone() };
-        unless_gone(rpc!(self.api, overrides.clear_override(request)).await)
-    }
-
-    async fn await_writer(&self, pool: &PoolName) -> Result<(), Problem> {
-        let deadline = tokio::time::Instant::now() + SWITCHOVER_WAIT;
-        while tokio::time::Instant::now() < deadline {
-            let writer = self.read().await?.status.writer.unwrap_or_default();
-            match (writer.next.is_empty(), writer.pool == pool.as_str()) {
-                (true, true) if writer.outage.is_empty() => return Ok(()),
-                (true, false) if !writer.refusal.is_empty() => {
-                    return Err(Problem::new(Code::FailedPrecondition, writer.refusal, ""));
-                }
-                _ => tokio::time::sleep(SWITCHOVER_POLL).await,
-            }
-        }
-        let message = "the switchover is still under way, so the later steps were not taken";
-        Err(Problem::new(Code::Aborted, message, "repeat this once the new writer accepts writes"))
+impl Calls {
+    async fn writer(&self) -> Result<pb::WriterStatus, Problem> {
+        let service = self.service.to_string();
+        let request = pb::GetServiceRequest { service, consistency: CONFIRMED };
+        let entry = rpc!(self.api, registry.get_service(request)).await?.service;
+        Ok(entry.and_then(|entry| entry.status?.writer).unwrap_or_default())
     }
 }
 
-/// What is to be ended may have expired since it was listed.
-fn unless_gone<T>(response: Result<T, Problem>) -> Result<(), Problem> {
-    response
-        .map(drop)
-        .or_else(|problem| if problem.code == Code::NotFound { Ok(()) } else { Err(problem) })
+impl Transport for Calls {
+    type Error = Problem;
+
+    fn is_not_found(error: &Problem) -> bool {
+        error.code == Code::NotFound
+    }
+
+    fn awaits_approval(error: &Problem) -> bool {
+        error.approval.is_some()
+    }
+
+    fn request_id(&self, purpose: &str) -> String {
+        request_id(&self.form, purpose)
+    }
+
+    async fn read(&self) -> Result<Situation, Problem> {
+        let id = self.service.to_string();
+        Ok(ServiceData::read_from(self.api.clone(), &id, CONFIRMED, self.at_ms).await?.now)
+    }
+
+    async fn set_override(&self, request: pb::SetOverrideRequest) -> Result<u64, Problem> {
+        Ok(rpc!(self.api, overrides.set_override(request)).await?.id)
+    }
+
+    async fn clear_override(&self, request: pb::ClearOverrideRequest) -> Result<(), Problem> {
+        rpc!(self.api, overrides.clear_override(request)).await.map(drop)
+    }
+
+    async fn end_placement(&self, request: pb::EndPlacementRequest) -> Result<(), Problem> {
+        rpc!(self.api, overrides.end_placement(request)).await.map(drop)
+    }
+
+    async fn switch_over(
+        &self,
+        pool: PoolName,
+        request: Option<pb::SwitchoverRequest>,
+    ) -> Result<(), Problem> {
+        if let Some(request) = request {
+            rpc!(self.api, overrides.switchover(request)).await?;
+        }
+        let (id, deadline) = (&self.service, tokio::time::Instant::now() + SWITCHOVER_WAIT);
+        while tokio::time::Instant::now() < deadline {
+            match self.writer().await {
+                Ok(writer) if traffic::has_switched(id, pool.as_str(), &writer)? => return Ok(()),
+                Err(problem) if problem.code != Code::Unavailable => return Err(problem),
+                _ => {}
+            }
+            tokio::time::sleep(SWITCHOVER_POLL).await;
+        }
+        let message =
+            format!("the switchover of {id} to pool {pool} has not finished, and continues");
+        Err(Problem::new(Code::Aborted, message, "repeat this change to keep waiting"))
+    }
 }
 
 pub(super) fn approve(visit: &Visit<'_>) -> Action {
@@ -248,4 +233,22 @@ pub(super) fn approve(visit: &Visit<'_>) -> Action {
     let action = Action::new(title, effect, service_link(id), Ok(Plan::of(Vec::new(), call)));
     action
         .asking(CommandLine::of("service approve").name(id).option("to", pool), vec![reason(form)])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_held_change_names_what_is_done_and_what_else_waits() {
+        let held =
+            |id: u64| Problem { approval: Some(id), ..Problem::invalid(format!("{id} waits")) };
+        let steps = [Step::Switchover("us".parse().expect("a pool's name"))];
+        let incomplete =
+            Incomplete { error: held(4), done: 1, later: vec![held(5)], must_repeat: true };
+        let problem = explain(incomplete, &steps);
+        assert_eq!(problem.approval, Some(4));
+        let start = "4 waits. Already done: switch the writer over to pool us. Then: 5 waits. Have";
+        assert!(problem.message.starts_with(start), "{}", problem.message);
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_present::traffic::has_switched;
 use holdfast_types::logic_version::DURABLE_WRITERS;
 use holdfast_types::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
@@ -79,23 +80,12 @@ pub(super) async fn await_writer(
     pool: &str,
     within: Duration,
 ) -> Result<String, Failure> {
-    let what = format!("switch {id} over to pool {pool}");
     let (began, mut waits_for) = (Instant::now(), String::new());
     let progress = Progress::start(format!("switching {id} over to pool {pool}"));
     while began.elapsed() <= within {
         client.begin_again();
         match writer(client, id).await {
-            Ok(writer) if !writer.next.is_empty() => waits_for = writer.outage,
-            Ok(writer) if writer.pool != pool => {
-                let why = if writer.refusal.is_empty() {
-                    "another change replaced it"
-                } else {
-                    &writer.refusal
-                };
-                return Err(Failure::new(Exit::Blocked, format!("cannot {what}: {why}"))
-                    .next(format!("holdfast explain {id}")));
-            }
-            Ok(writer) if writer.outage.is_empty() => return Ok(writer.endpoint),
+            Ok(writer) if has_switched(id, pool, &writer)? => return Ok(writer.endpoint),
             Ok(writer) => waits_for = writer.outage,
             Err(failure) if failure.exit() == Exit::Unavailable => {
                 failure.message().clone_into(&mut waits_for)
