@@ -145,6 +145,8 @@ impl Api {
 #[derive(Debug, Clone)]
 pub(crate) struct Problem {
     pub code: Code,
+    /// The API's stable reason, such as `STALE_REVISION`; empty if the API did not refuse.
+    pub reason: String,
     pub message: String,
     /// The next step; may be empty.
     pub next: String,
@@ -154,7 +156,8 @@ pub(crate) struct Problem {
 
 impl Problem {
     pub(crate) fn new(code: Code, message: impl Into<String>, next: impl Into<String>) -> Self {
-        Self { code, message: message.into(), next: next.into(), approval: None }
+        let (message, next) = (message.into(), next.into());
+        Self { code, reason: String::new(), message, next, approval: None }
     }
 
     /// A field of a form or link is not valid.
@@ -182,6 +185,7 @@ impl Problem {
         let message = status.message();
         let message = message.strip_suffix(&format!("; {next}")).unwrap_or(message);
         Self {
+            reason: info.reason.clone(),
             approval: info.metadata.get("approval").and_then(|id| id.parse().ok()),
             ..Self::new(status.code(), reworded(message), reworded(next))
         }

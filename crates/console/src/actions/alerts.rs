@@ -127,7 +127,7 @@ async fn plan_silence(
     let call = rpc!(visit.named(), resources.apply_resource(request));
     let taken = Problem::invalid(format!("a silence named {name} exists; choose another name"));
     let call =
-        async { call.await.map_err(|it| if it.code == tonic::Code::Aborted { taken } else { it }) };
+        async { call.await.map_err(|it| if it.reason == "STALE_REVISION" { taken } else { it }) };
     Ok(Plan::of(vec![preview], call))
 }
 

@@ -111,7 +111,7 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
     };
     let (mut apis, mut back) =
         (vec![visit.named().about("service", service)], service_link(service));
-    let mut preview = Vec::new();
+    let (mut preview, mut missed) = (Vec::new(), Vec::new());
     if service.is_empty() {
         (apis, back) = (
             visit.groups().into_iter().map(|it| visit.api.in_group(it)).collect(),
@@ -121,6 +121,9 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
         let count = humanize::count(count_services(visit, matcher).await, "service");
         preview.push(Part::text(format!("This covers {count}.")));
         preview.extend(visit.pulse.doubts().into_iter().map(Part::warning));
+        for (group, seen) in &visit.pulse.regions {
+            missed.extend(seen.as_ref().err().map(|problem| problem.clone().in_group(group)));
+        }
     }
     let part = part.map(|part| pb::PausedPart { part: Some(part) });
     let command = |verb| CommandLine::of(verb).option("service", service);
@@ -130,7 +133,7 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
             format!("Resume automatic failover of {kind} {name}"),
             "Failovers that the pause held back happen immediately.",
         );
-        let action = Action::new(title, effect, back, Ok(Plan::of(preview, in_any(calls))));
+        let action = Action::new(title, effect, back, Ok(Plan::of(preview, in_all(calls, missed))));
         return action.asking(command("resume").option("region", region), vec![reason(form)]);
     }
     let mut fields = vec![lasting(form, "30m"), reason(form).required(), ticket(form)];
@@ -146,7 +149,7 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
         let call = |api: &Api| {
             rpc!(api, overrides.set_pause(request.clone())).map(|it| it.map(drop)).boxed()
         };
-        Plan::of(preview, in_any(apis.iter().map(call).collect()))
+        Plan::of(preview, in_all(apis.iter().map(call).collect(), missed))
     });
     if service.is_empty() {
         fields.insert(0, Field::new("region", "Region", region).hint("all regions"));
@@ -170,12 +173,52 @@ fn end_pause(api: &Api, form: &Query, part: Option<pb::PausedPart>) -> Call {
     rpc!(api, overrides.end_pause(request)).map(|it| it.map(drop)).boxed()
 }
 
-/// Makes a change in every group. A group may lack the pause or the region, if another one has it.
-async fn in_any(calls: Vec<Call>) -> Result<(), Problem> {
-    let lacks =
-        |it: &Problem| it.code == Code::NotFound || it.message.contains("no pool is in region");
-    let results = join_all(calls).await;
+/// Makes a change in every group that responds. `missed` says why each other group does not.
+async fn in_all(calls: Vec<Call>, missed: Vec<Problem>) -> Result<(), Problem> {
+    let mut results = join_all(calls).await;
+    results.extend(missed.into_iter().map(Err));
+    outcome(results)
+}
+
+/// Combines the results of all groups. One may lack the pause or the region, if another has it.
+fn outcome(results: Vec<Result<(), Problem>>) -> Result<(), Problem> {
+    // All groups validate a pause alike, except that each checks the region against its own pools.
+    let lacks = |it: &Problem| it.code == Code::NotFound || it.reason == "INVALID_ORDER";
     let has_any = results.iter().any(Result::is_ok);
-    let problems = results.into_iter().filter_map(Result::err);
-    problems.filter(|it| !has_any || !lacks(it)).min_by_key(lacks).map_or(Ok(()), Err)
+    match results.into_iter().filter_map(Result::err).min_by_key(lacks) {
+        Some(problem) if !has_any => Err(problem),
+        Some(problem) if !lacks(&problem) => {
+            let message = format!("the change was made in only some groups: {}", problem.message);
+            Err(Problem { message, ..problem })
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn no_such_region() -> Problem {
+        Problem { reason: "INVALID_ORDER".to_owned(), ..Problem::invalid("any wording") }
+    }
+
+    #[test]
+    fn a_region_needs_pools_in_only_one_group() {
+        assert!(outcome(vec![Err(no_such_region()), Ok(())]).is_ok());
+        assert!(outcome(vec![Err(no_such_region()), Err(no_such_region())]).is_err());
+        assert!(outcome(vec![Err(Problem::invalid("another reason")), Ok(())]).is_err());
+    }
+
+    #[tokio::test]
+    async fn a_pause_that_missed_a_group_is_not_confirmed() {
+        let calls = [Ok(()), Err(no_such_region())].map(|it| std::future::ready(it).boxed());
+        let missed = Problem::new(Code::Unavailable, "no response", "").in_group("eu");
+        let problem = in_all(calls.into(), vec![missed]).await.expect_err("eu is not paused");
+        assert_eq!(
+            problem.message,
+            "the change was made in only some groups: group eu: no response"
+        );
+        assert_eq!(problem.code, Code::Unavailable);
+    }
 }
