@@ -129,6 +129,8 @@ function fillLater() {
     requests.get(later).then(
       (html) => {
         const page = read(html);
+        // A refusal or a proxy's error is no reason to hide the panel. The next update loads it again.
+        if (!page.getElementById("page")) return panel.removeAttribute("aria-busy");
         const found = [...page.querySelectorAll(".panel")].find((one) => one.dataset.key === key);
         const shown = found ?? page.querySelector(".panel:has(.failure)");
         const newest = panel.dataset.later;

@@ -27,7 +27,7 @@ const PAGES_AT_ONCE: usize = 8;
 /// Most changes that are planned at once. They do not wait for pages.
 const CHANGES_AT_ONCE: usize = 8;
 /// Most bytes of a form.
-const FORM_BYTES: usize = 16 * 1024;
+pub(crate) const FORM_BYTES: usize = 16 * 1024;
 
 /// Files that pages need: name, type and content.
 const ASSETS: [(&str, &str, &str); 3] = [

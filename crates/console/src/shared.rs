@@ -8,7 +8,8 @@
 //! | a link leads elsewhere after signing in | redirects start with the console's origin |
 //! | visitors use up memory | nothing is stored before a user has signed in |
 //!
-//! Sessions are local to the agent, so signing in needs no quorum.
+//! Sessions are local to the agent, so signing in needs no quorum. A browser whose session the agent
+//! does not know signs in again, and returns to its page or form.
 
 mod sessions;
 mod sign_in;
@@ -19,8 +20,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::{Body, to_bytes};
 use axum::extract::Request;
-use axum::http::header::{SET_COOKIE, STRICT_TRANSPORT_SECURITY};
+use axum::http::header::{REFRESH, SET_COOKIE, STRICT_TRANSPORT_SECURITY};
 use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
@@ -31,10 +33,12 @@ use tokio::time::timeout;
 use tonic::metadata::MetadataMap;
 
 use self::sessions::Sessions;
-use self::sign_in::{Notice, Prompt};
-use crate::app::{Pages, Viewer, asset};
+use self::sign_in::{MAX_TARGET, Notice, Prompt};
+use crate::actions::unsent_link;
+use crate::app::{FORM_BYTES, Pages, Viewer, asset};
 use crate::browser::{cookies, is_from_origin, secured};
 use crate::console_url::ConsoleUrl;
+use crate::query::Query;
 
 /// The cookie with the id of the session.
 const SESSION_COOKIE: &str = "__Host-holdfast-session";
@@ -118,11 +122,15 @@ impl SharedConsole {
             (&Method::POST, "auth/sign-out") => return self.sign_out(&head),
             _ => {}
         }
+        // Dashboards link to `/open/PAGE`, which `holdfast ui` needs.
+        if let Some(linked) = target(&head).strip_prefix("/open/") {
+            return Redirect::to(&self.url(linked)).into_response();
+        }
         if let Some(file) = asset(&page) {
             return file;
         }
         let user = cookies(&head.headers, SESSION_COOKIE).find_map(|id| self.sessions.user(id));
-        let Some(user) = user else { return self.without_session(&head).await };
+        let Some(user) = user else { return self.without_session(&head, body).await };
         match (self.act_as)(&user) {
             Ok(metadata) => {
                 let viewer = Viewer { metadata, can_sign_out: true };
@@ -132,16 +140,23 @@ impl SharedConsole {
         }
     }
 
-    /// Sends a browser that opens a page to the provider. Scripts and forms cannot follow there.
-    async fn without_session(&self, head: &Parts) -> Response {
+    /// Sends a browser to the provider. Scripts cannot follow there, so they reload their page.
+    async fn without_session(&self, head: &Parts, body: Body) -> Response {
         let mode = head.headers.get("sec-fetch-mode");
         let is_script =
             head.headers.contains_key("x-holdfast-refresh") || head.uri.path() == "/live";
-        if head.method != Method::GET || is_script || mode.is_some_and(|mode| mode != "navigate") {
-            return Notice::session_expired().into_response();
+        if is_script || mode.is_some_and(|mode| mode != "navigate") {
+            return Notice::session_expired("/").into_response();
         }
-        let target = head.uri.path_and_query().map_or("/", |target| target.as_str());
-        self.start_sign_in(target, Prompt::IfNeeded).await
+        if head.method == Method::GET {
+            return self.start_sign_in(target(head), Prompt::IfNeeded).await;
+        }
+        let fields = head.uri.query().unwrap_or_default().as_bytes();
+        let form = to_bytes(body, FORM_BYTES).await.unwrap_or_default();
+        let form = Query::parse(&[fields, &form].join(&b'&'));
+        let link = self.url(&unsent_link(form, MAX_TARGET - 1));
+        // `form-action 'self'` forbids a form's redirect to the provider, but not a new navigation.
+        ([(REFRESH, format!("0; url={link}"))], Notice::session_expired(&link)).into_response()
     }
 
     fn sign_out(&self, head: &Parts) -> Response {
@@ -149,6 +164,11 @@ impl SharedConsole {
         let cookie = [(SET_COOKIE, cookie(SESSION_COOKIE, "", Duration::ZERO))];
         (cookie, Redirect::to("/auth/signed-out")).into_response()
     }
+}
+
+/// Returns the path and query of a request.
+fn target(head: &Parts) -> &str {
+    head.uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
 /// Returns the value of a `Set-Cookie` header. With `Strict`, links in alerts would need a sign-in.

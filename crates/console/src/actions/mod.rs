@@ -36,6 +36,8 @@ use crate::visit::Visit;
 /// The fields that say what a change is about. Links give them, and forms pass them on.
 const SUBJECTS: [&str; 10] =
     ["do", "service", "what", "to", "id", "alert", "name", "region", "in", "back"];
+/// The field that marks the link to a form that was submitted without a session.
+const UNSENT: &str = "unsent";
 /// The request metadata that says why a change is made.
 const NOTE: &str = "holdfast-note-bin";
 /// The request metadata that identifies a change whose message depends on the time.
@@ -148,7 +150,26 @@ async fn plan(visit: &Visit<'_>) -> Result<(Kind, Action), Problem> {
 /// Shows the preview and the form of a change. It changes nothing.
 pub(crate) async fn prepare(visit: &Visit<'_>) -> Result<Screen, Problem> {
     let (_, action) = plan(visit).await?;
-    Ok(form_page(visit, action, None))
+    let mut screen = form_page(visit, action, None);
+    if !visit.query.get(UNSENT).is_empty() {
+        let text = "Your session had ended, so nothing was changed. Confirm the change again.";
+        screen.panels.insert(0, Panel::new("Not done yet").with(Part::warning(text)));
+    }
+    Ok(screen)
+}
+
+/// Returns the link to a form that was submitted without a session, with what the user entered.
+///
+/// If that takes more than `most` bytes, the link has only the subject of the change.
+pub(crate) fn unsent_link(mut form: Query, most: usize) -> String {
+    form.set(UNSENT, "1");
+    let whole = form.with("change", "request", "");
+    if whole.len() <= most {
+        return whole;
+    }
+    let fields: Vec<_> =
+        SUBJECTS.into_iter().chain([UNSENT]).map(|it| (it, form.get(it))).collect();
+    link("change", &fields)
 }
 
 /// Makes the change that a form confirms.
@@ -290,4 +311,21 @@ fn held(visit: &Visit<'_>, action: Action, problem: Problem) -> Screen {
         Panel::new("In an emergency")
             .and([Part::text(warning), Part::Form(Form { style: Style::Danger, ..form })]),
     ])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_change_leads_back_only_to_a_page_of_the_console() {
+        for own in ["./", "alerts", "service?id=eu%2Fshop"] {
+            assert_eq!(own_page(own), Some(own));
+        }
+        for other in
+            ["", "?a", "//other.test", "https://other.test", "\\other.test", "javascript:x", "../x"]
+        {
+            assert_eq!(own_page(other), None, "{other}");
+        }
+    }
 }

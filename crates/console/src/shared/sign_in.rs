@@ -23,7 +23,7 @@ pub(super) const CALLBACK: &str = "auth/callback";
 /// The time that a user has to sign in at the provider.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(900);
 /// The longest link that survives a sign-in. Browsers drop cookies of more than 4 KiB.
-const MAX_TARGET: usize = 2048;
+pub(super) const MAX_TARGET: usize = 2048;
 /// The most characters of a provider's error that a page shows.
 const MAX_ERROR: usize = 64;
 
@@ -52,9 +52,9 @@ impl Notice {
         Self::new(StatusCode::OK, "You have signed out", text, "/auth/sign-in")
     }
 
-    pub(super) fn session_expired() -> Self {
+    pub(super) fn session_expired(link: &str) -> Self {
         let text = "Nothing was changed. Sign in, and try again.";
-        Self::new(StatusCode::UNAUTHORIZED, "Your session has expired", text, "/")
+        Self::new(StatusCode::UNAUTHORIZED, "Your session has expired", text, link)
     }
 
     pub(super) fn failure(status: StatusCode, why: &str, link: &str) -> Self {

@@ -1,6 +1,5 @@
 //! The guards of the shared console, without a provider. The end-to-end tests sign in at a real one.
 
-use axum::body::{Body, to_bytes};
 use holdfast_notify::Courier;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
@@ -108,4 +107,69 @@ async fn a_link_never_leads_away_from_the_console() {
     ] {
         assert_eq!(console.url(target), format!("{ORIGIN}{expected}"));
     }
+}
+
+/// Returns the status of the response to a request from the console's origin, and one of its headers.
+async fn header(console: &SharedConsole, line: &str, form: &str, name: &str) -> (u16, String) {
+    let (method, uri) = line.split_once(' ').expect("a method and a path");
+    let request = Request::builder().method(method).uri(uri).header("origin", ORIGIN);
+    let response = console.respond(request.body(Body::from(form.to_owned())).expect(line)).await;
+    let value = response.headers().get(name).and_then(|value| value.to_str().ok());
+    (response.status().as_u16(), value.unwrap_or_default().to_owned())
+}
+
+#[tokio::test]
+async fn a_dashboards_link_leads_to_its_page() {
+    for (line, expected) in [
+        ("GET /open/incidents?service=eu%2Fshop", "/incidents?service=eu%2Fshop"),
+        ("GET /open///other.test", "/other.test"),
+    ] {
+        assert_eq!(
+            header(&console(), line, "", "location").await,
+            (303, format!("{ORIGIN}{expected}"))
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_form_without_a_session_returns_to_its_page_with_its_fields() {
+    let long = format!("do=note&id=7&text={}", "x".repeat(MAX_TARGET));
+    for (line, form, expected) in [
+        ("POST /change", "do=drain&reason=a%0Ab&request=1", "do=drain&reason=a%0Ab&unsent=1"),
+        ("POST /change?do=ack&alert=a%2Fb", "", "alert=a%2Fb&do=ack&unsent=1"),
+        ("POST /change", long.as_str(), "do=note&id=7&unsent=1"),
+    ] {
+        let expected = format!("0; url={ORIGIN}/change?{expected}");
+        assert_eq!(header(&console(), line, form, "refresh").await, (401, expected));
+    }
+}
+
+#[tokio::test]
+async fn a_session_of_another_agent_starts_a_sign_in_for_the_same_page() {
+    let (console, other) = (console(), ("cookie", "__Host-holdfast-session=other"));
+    let (_, page) = send(&console, "GET /alert?key=a", &[other]).await;
+    assert!(page.contains("is unavailable"), "the provider was not asked: {page}");
+    assert!(page.contains("href=\"https://console.test/alert?key=a\""), "{page}");
+    let script = [other, ("x-holdfast-refresh", "1")];
+    assert_eq!(send(&console, "GET /alert?key=a", &script).await.0, 401);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_expired_session_changes_nothing() {
+    let (console, headers) = (console(), [SESSION, ("origin", ORIGIN)]);
+    assert_eq!(send(&console, "POST /change", &headers).await.0, ADMITTED);
+    tokio::time::advance(console.config.session_lifetime).await;
+    assert_eq!(send(&console, "POST /change", &headers).await.0, 401);
+}
+
+#[tokio::test]
+async fn any_agent_accepts_the_callback_and_shows_the_providers_error_as_text() {
+    let state = holdfast_oidc::SignInSecrets::derive("secret").state;
+    let wanted = data_encoding::BASE64URL_NOPAD.encode(b"/alert?key=a");
+    let cookie = format!("__Host-holdfast-sign-in-{state}=secret.{wanted}");
+    let line = format!("GET /auth/callback?state={state}&error=%3Cscript%3E");
+    let (status, page) = send(&console(), &line, &[("cookie", cookie.as_str())]).await;
+    assert_eq!(status, 403);
+    assert!(page.contains("script") && !page.contains("<script"), "{page}");
+    assert!(page.contains("href=\"https://console.test/alert?key=a\""), "{page}");
 }
