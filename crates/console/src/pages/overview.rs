@@ -8,6 +8,7 @@ use super::search::{self, Found};
 use super::{Shown, alerts, approvals, cluster, incidents, overrides, plans, services, windows};
 use crate::api::{STALE, rpc};
 use crate::command::CommandLine;
+use crate::pulse::Pulse;
 use crate::query::link;
 use crate::view::{Cell, Grid, Link, Panel, Part, Screen, Shade, Tile, time};
 use crate::visit::Visit;
@@ -46,10 +47,11 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let version =
         format!("{}-{}", services::counted(found.counts), visit.now_ms / ACTIVITY_EVERY_MS);
     let activity = link("activity", &[("v", &version)]);
-    let is_paused = found.statuses.iter().all(|(_, status)| status.pause.is_some());
+    let is_paused = is_current(visit, &found)
+        && found.statuses.iter().all(|(_, status)| status.pause.is_some());
     let attention = attention(visit, &found).await;
     let screen = Screen {
-        tiles: tiles(visit, &found),
+        tiles: tiles(&visit.pulse, &found, is_current(visit, &found)),
         actions: Vec::from_iter(
             (!is_paused).then(|| Link::change("Pause automation", "pause", &[])),
         ),
@@ -145,14 +147,15 @@ fn journeys(visit: &Visit<'_>, found: &Found) -> Panel {
     super::shortened(Panel::new("Journeys"), grid)
 }
 
-fn tiles(visit: &Visit<'_>, found: &Found) -> Vec<Tile> {
+/// Returns the tiles. What is missing or stale is never green.
+fn tiles(pulse: &Pulse, found: &Found, is_current: bool) -> Vec<Tile> {
     let statuses = || found.statuses.iter().map(|(_, status)| status);
     let counter = |label, href, count: u32, detail: &str| Tile {
         label,
         href,
         value: count.to_string(),
         detail: detail.to_owned(),
-        shade: if count == 0 { Shade::Good } else { Shade::Warn },
+        shade: if count == 0 && is_current { Shade::Good } else { Shade::Warn },
     };
     let (counts, all) = (found.counts, search::total(found.counts));
     let services = Tile {
@@ -162,13 +165,14 @@ fn tiles(visit: &Visit<'_>, found: &Found) -> Vec<Tile> {
         detail: services::counted(pb::StateCounts { up: 0, ..counts }),
         shade: match counts.down {
             1.. => Shade::Bad,
-            0 if counts.up as usize == all && is_current(visit, found) => Shade::Good,
+            0 if counts.up as usize == all && is_current => Shade::Good,
             0 => Shade::Warn,
         },
     };
     let pauses: usize =
         statuses().map(|it| it.pauses.len() + usize::from(it.pause.is_some())).sum();
     let (value, detail, shade) = match pauses {
+        _ if !is_current => ("unknown", "data is stale or missing".to_owned(), Shade::Warn),
         0 => ("on", "nothing is paused".to_owned(), Shade::Good),
         _ if statuses().all(|it| it.pause.is_some()) => ("paused", String::new(), Shade::Warn),
         _ => ("partly on", humanize::count(pauses, "pause"), Shade::Warn),
@@ -177,7 +181,21 @@ fn tiles(visit: &Visit<'_>, found: &Found) -> Vec<Tile> {
         services,
         counter("Alerts", "alerts", statuses().map(|it| it.alerts).sum(), "not acknowledged"),
         counter("Incidents", "incidents", statuses().map(|it| it.open_incidents).sum(), "open"),
-        cluster::margin(&visit.pulse),
+        cluster::margin(pulse),
         Tile { label: "Automatic failover", href: "", value: value.to_owned(), detail, shade },
     ]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_tile_is_green_on_stale_or_missing_data() {
+        let green = |is_current: bool| {
+            let tiles = tiles(&Pulse::default(), &Found::default(), is_current);
+            tiles.iter().filter(|tile| tile.shade == Shade::Good).count()
+        };
+        assert_eq!((green(true), green(false)), (4, 0));
+    }
 }

@@ -87,5 +87,6 @@ pub(super) async fn planned(visit: &Visit<'_>) -> Panel {
         ]);
     }
     let panel = Panel::new("Maintenance and freezes").command(&CommandLine::of("maintenance list"));
-    shortened(panel.problems(&windows.1), grid)
+    let problems = if windows.1.is_empty() { &freezes.1 } else { &windows.1 };
+    shortened(panel.problems(problems), grid)
 }

@@ -212,3 +212,55 @@ impl Panel {
         self
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::view::{Entry, Field, Form};
+
+    #[tokio::test]
+    async fn the_text_of_users_stays_text_in_elements_and_attributes() {
+        let text = "\"'><mark>\u{202e}";
+        let cell = || Cell::new(text).detail(text).link(text.to_owned());
+        let mut grid = Grid::new(&[text]);
+        grid.push([cell()]).push(Link::new(text, text).about(text));
+        let field = Field::new("name", text, text);
+        let fields = vec![Field { is_long: true, ..field.clone() }, field];
+        let panel = Panel::new(text).command(&CommandLine::of("status").name(text)).table(grid);
+        let panel = panel.and([
+            Part::text(text),
+            Part::warning(text),
+            Part::Problem(Problem::new(tonic::Code::NotFound, text, text)),
+            Part::facts([(text, cell())]),
+            Part::Entries(vec![Entry {
+                text: text.into(),
+                detail: text.into(),
+                ..Entry::default()
+            }]),
+            Part::Form(Form::change(text, fields).keep("id", text)),
+        ]);
+        let summary = Summary { causes: vec![text.into()], ..Summary::default() };
+        let screen = Screen { lead: text.into(), summary: Some(summary), ..Screen::new("", text) };
+        let frame = Frame {
+            cluster: text.into(),
+            user: text.into(),
+            doubts: vec![text.into()],
+            ..Frame::default()
+        };
+        let body = screen.with([panel]).render(&frame).into_body();
+        let html = axum::body::to_bytes(body, usize::MAX).await.expect("a body");
+        let html = String::from_utf8_lossy(&html);
+        assert!(html.contains("mark"), "{html}");
+        for raw in ["<mark", "\"'", "\u{202e}"] {
+            assert!(!html.contains(raw), "{raw}: {html}");
+        }
+    }
+
+    #[test]
+    fn only_a_web_address_becomes_an_external_link() {
+        assert!(Link::external("Runbook", "https://wiki.test/a").is_some());
+        for other in ["javascript:x", "data:text/html,x", "//other.test", ""] {
+            assert!(Link::external("Runbook", other).is_none(), "{other}");
+        }
+    }
+}
