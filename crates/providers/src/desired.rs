@@ -30,7 +30,7 @@ pub struct Position {
 pub(crate) enum Target {
     /// These sets, at least one. The note says how they differ from Holdfast's own answers.
     ///
-    /// While the service `awaits_health`, they do not replace records that Holdfast wrote before.
+    /// While the service `awaits_health`, they replace no other addresses or host name.
     Records { sets: BTreeMap<Kind, RecordSet>, note: String, awaits_health: bool },
     /// Whatever is there now, for this reason.
     Held(&'static str),
@@ -62,11 +62,12 @@ impl Desired {
         self.position = Position { generation: answers.generation, index: answers.index };
         let before = std::mem::replace(&mut self.source, answers.external.clone());
         let names = before.differences(&answers.external).map(|(name, ..)| name);
-        // A first health status need not change the answers.
+        // A new health status need not change the answers.
         let former = std::mem::replace(&mut self.services, services.clone());
         let checked = former.differences(services).filter_map(|(_, old, new)| {
             let (old, new) = (old?, new?);
-            (awaits_health(old) != awaits_health(new)).then_some(&new.spec.dns.name)
+            let dns = &new.spec.dns;
+            (dns.external && awaits_health(old) != awaits_health(new)).then_some(&dns.name)
         });
         let mut is_changed = false;
         for name in names.chain(checked).filter(|name| provider.covers(name, subzones)) {
@@ -86,19 +87,27 @@ impl Desired {
 
 fn awaits_health(service: &ServiceStatus) -> bool {
     let health = service.endpoints.iter().map(|one| (&one.endpoint, one.verdict));
-    is_unchecked(&service.selection, health)
+    is_unconfirmed(&service.selection, health)
 }
 
-/// Returns `true` if neither a health status nor an operator has led to a selection.
-fn is_unchecked<'a>(
+/// Returns `true` if nothing suggests that a selection is better than what a provider has.
+///
+/// A service starts on its first pool, and a guardrail can keep it there after that pool is down.
+fn is_unconfirmed<'a>(
     selection: &Selection,
-    mut health: impl Iterator<Item = (&'a EndpointName, Verdict)>,
+    health: impl Iterator<Item = (&'a EndpointName, Verdict)>,
 ) -> bool {
-    matches!(selection.basis, Basis::Unjudged | Basis::Healthy)
-        && health.all(|(name, verdict)| {
-            let is_served = || selection.served.iter().any(|one| one.endpoint == *name);
-            verdict == Verdict::Unknown || verdict == Verdict::Up && !is_served()
-        })
+    let (mut serves_dead, mut avoids_dead) = (false, false);
+    for (name, verdict) in health {
+        let is_served = || selection.served.iter().any(|one| one.endpoint == *name);
+        match verdict {
+            Verdict::Up if is_served() => return false,
+            Verdict::Down if is_served() => serves_dead = true,
+            Verdict::Down => avoids_dead = true,
+            Verdict::Up | Verdict::Unknown => {}
+        }
+    }
+    matches!(selection.basis, Basis::Unjudged | Basis::Healthy) && (serves_dead || !avoids_dead)
 }
 
 impl Target {

@@ -58,8 +58,8 @@ impl Plan {
         changes.sort_by_key(|change| change.after.is_some());
         let claims = found == Marker::Absent;
         let has_records = Kind::MANAGED.into_iter().any(|kind| zone.get(name, kind).is_some());
-        if awaits_health && !claims && has_records && !changes.is_empty() {
-            let why = "no served endpoint has a health status yet; the last records stay";
+        if awaits_health && has_records && changes.iter().any(Change::moves_traffic) {
+            let why = "no served endpoint is known to be up; the last records stay";
             return Self::idle(NameState::Held, why.into());
         }
         changes.extend(claims.then(|| owner.claim(marker)));

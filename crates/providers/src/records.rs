@@ -117,6 +117,12 @@ impl Change {
     pub(crate) fn size(&self) -> usize {
         self.before.iter().chain(&self.after).map(|set| set.values.len()).sum()
     }
+
+    /// Returns `true` unless only the TTL changes.
+    pub(crate) fn moves_traffic(&self) -> bool {
+        let sets = self.before.as_ref().zip(self.after.as_ref());
+        sets.is_none_or(|(before, after)| !before.values.keys().eq(after.values.keys()))
+    }
 }
 
 impl fmt::Display for Change {

@@ -16,7 +16,7 @@ pub enum NameState {
     Conflict,
     /// The service cannot be written as plain records.
     Refused,
-    /// The service has nothing to serve, or no health status yet, so its last records stay.
+    /// The service has nothing to serve, or nothing that is up, so its last records stay.
     Held,
     /// The name has this owner's marker but no service, so it does not fail over.
     Orphaned,

@@ -63,7 +63,7 @@ fn the_served_addresses_are_written_with_at_least_the_providers_ttl() {
 }
 
 #[test]
-fn a_selection_is_unchecked_until_a_served_endpoint_is_up_or_any_is_down() {
+fn a_selection_is_unconfirmed_while_it_serves_only_dead_or_unchecked_endpoints() {
     let service = service();
     let served = service.endpoints().take(1).map(|(pool, endpoint)| Served {
         pool: pool.name.clone(),
@@ -78,11 +78,16 @@ fn a_selection_is_unchecked_until_a_served_endpoint_is_up_or_any_is_down() {
         (Basis::Healthy, [Verdict::Unknown, Verdict::Up], true),
         (Basis::Healthy, [Verdict::Up, Verdict::Unknown], false),
         (Basis::Healthy, [Verdict::Unknown, Verdict::Down], false),
+        (Basis::Healthy, [Verdict::Down, Verdict::Up], true),
+        (Basis::Healthy, [Verdict::Down, Verdict::Unknown], true),
+        (Basis::Healthy, [Verdict::Down, Verdict::Down], true),
+        (Basis::AllDown, [Verdict::Down, Verdict::Down], false),
+        (Basis::Ordered, [Verdict::Down, Verdict::Up], false),
         (Basis::Ordered, [Verdict::Unknown, Verdict::Unknown], false),
     ] {
         selection.basis = basis;
         let names = service.endpoints().map(|(_, endpoint)| &endpoint.name);
-        assert_eq!(is_unchecked(&selection, names.zip(health)), expected, "{basis:?} {health:?}");
+        assert_eq!(is_unconfirmed(&selection, names.zip(health)), expected, "{basis:?} {health:?}");
     }
 }
 

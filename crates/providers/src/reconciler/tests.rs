@@ -265,15 +265,22 @@ async fn an_owned_name_without_a_service_is_orphaned_until_its_marker_is_deleted
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unchecked_answer_creates_a_name_but_replaces_no_owned_records() {
-    let (memory, leader) = shop().await;
-    let sets = [(Kind::A, RecordSet::new(30, [US.to_owned()]))].into();
+async fn an_unconfirmed_answer_creates_a_name_or_changes_a_ttl_but_moves_no_traffic() {
+    let memory = Memory::default();
+    memory.lock().set(&name("adopted"), Kind::A, 300, &[EU]);
+    let keys = json!({ "adopt": ["adopted.example.test"] });
+    let leader = Leader::settled(&memory, &keys, &["shop", "same"]).await;
+    leader.decide("same", US);
+    pass(1).await;
+    let sets = [(Kind::A, RecordSet::new(5, [US.to_owned()]))].into();
     let target = Arc::new(Target::Records { sets, note: String::new(), awaits_health: true });
+    let labels = ["shop", "adopted", "new", "same"];
     leader.desired.send_modify(|desired| {
-        desired.names.extend(["shop", "new"].map(|label| (name(label), target.clone())));
+        desired.names.extend(labels.map(|label| (name(label), target.clone())));
     });
     pass(30).await;
-    assert_eq!([address(&memory, "shop"), address(&memory, "new")], [EU, US]);
+    assert_eq!(labels.map(|label| address(&memory, label)), [EU, EU, US, US]);
+    assert_eq!(leader.note("same").0, NameState::InSync);
     assert_eq!(leader.note("shop").0, NameState::Held);
     leader.decide("shop", US);
     pass(1).await;
