@@ -21,6 +21,8 @@ use crate::records::{Change, Record};
 pub(crate) const MOST_RECORDS: usize = 200_000;
 
 /// One zone at a provider. Each method makes one request, and may be dropped at any moment.
+///
+/// A `list` and a `write` may be in progress together.
 #[async_trait]
 pub trait Provider: Send + Sync {
     /// Returns how much the API tolerates.
@@ -45,6 +47,8 @@ pub struct Limits {
     pub(crate) gap: Duration,
     /// Most old and new records in one write.
     pub(crate) records: usize,
+    /// `true` if pages start at an offset, so that a deletion makes a listing skip a record.
+    pub(crate) pages_by_offset: bool,
 }
 
 /// A part of a zone.

@@ -118,6 +118,12 @@ impl Change {
         self.before.iter().chain(&self.after).map(|set| set.values.len()).sum()
     }
 
+    /// Returns `true` if the set has fewer records afterwards.
+    pub(crate) fn shrinks(&self) -> bool {
+        let count = |set: Option<&RecordSet>| set.map_or(0, |set| set.values.len());
+        count(self.after.as_ref()) < count(self.before.as_ref())
+    }
+
     /// Returns `true` unless only the TTL changes.
     pub(crate) fn moves_traffic(&self) -> bool {
         let sets = self.before.as_ref().zip(self.after.as_ref());

@@ -124,11 +124,12 @@ impl Batch {
 impl Provider for Cloudflare {
     /// A quarter of the 1,200 requests that an account has in five minutes, and a free plan's batch.
     fn limits(&self) -> Limits {
-        Limits { gap: Duration::from_secs(1), records: 200 }
+        Limits { gap: Duration::from_secs(1), records: 200, pages_by_offset: true }
     }
 
     async fn list(&self, mut cursor: Cursor) -> Result<Page, Failure> {
-        cursor.push(("per_page", PER_PAGE.to_string()));
+        // In this order, a record that is replaced keeps its place.
+        cursor.extend([("order", "name".to_owned()), ("per_page", PER_PAGE.to_string())]);
         let listing: Listing =
             self.call(Method::GET, self.http.url("", cursor), Vec::new()).await?;
         let read = |listed: Listed| {

@@ -245,7 +245,7 @@ fn add(update: &mut Message, change: &Change) -> Option<()> {
 impl Provider for Rfc2136 {
     /// As many of the longest records as fit into a message.
     fn limits(&self) -> Limits {
-        Limits { gap: Duration::from_millis(50), records: 100 }
+        Limits { gap: Duration::from_millis(50), records: 100, pages_by_offset: false }
     }
 
     async fn list(&self, _: Cursor) -> Result<Page, Failure> {

@@ -1,7 +1,8 @@
 //! Decides which request comes next, and learns from its result. It does no I/O.
 //!
 //! In order of priority: a read without which nothing can be written, changes to owned names, new
-//! names, the scan for drift, and names that the provider has rejected before.
+//! names, the scan for drift, and names that the provider has rejected before. A scan continues
+//! across accepted writes, and gets a turn after every few of them.
 //!
 //! A write that may still be on its way, such as a former leader's or one that timed out, would
 //! succeed as long as the fence is unchanged. So the fence is advanced after each such event, even
@@ -19,13 +20,17 @@ use crate::api::{Cursor, Failure, FailureKind, Limits, MOST_RECORDS, Page};
 use crate::desired::Desired;
 use crate::ownership::Owner;
 use crate::plan::Plan;
-use crate::records::{Change, Zone};
+use crate::records::{Change, Kind, Zone};
 use crate::status::{NameState, NameStatus, Status};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Greatest age of the scan by which a name counts as free.
 const FRESH: Duration = Duration::from_secs(60);
+/// Most writes that go before a page that is due.
+const MOST_OVERTAKES: u32 = 4;
+/// How often a slow read checks whether a paused write is due.
+const RECHECK: Duration = Duration::from_millis(500);
 
 pub(super) enum Step {
     Wait(Instant),
@@ -72,6 +77,11 @@ struct Scan {
     records: usize,
     cursor: Cursor,
     started_at: Instant,
+    awaits_page: bool,
+    /// The last accepted change of each set since the start, which the pages may lack.
+    written: BTreeMap<(DnsName, Kind), Change>,
+    /// `true` if a write may have moved records from later pages to earlier ones.
+    is_shifted: bool,
 }
 
 pub(super) struct Schedule<'a> {
@@ -85,6 +95,8 @@ pub(super) struct Schedule<'a> {
     /// Start and end of the last complete scan.
     scanned: Option<(Instant, Instant)>,
     scan_at: Instant,
+    /// Number of writes that have gone before the page that is due.
+    overtakes: u32,
     /// `true` if `zone` is too doubtful for a write.
     must_read: bool,
     must_fence: bool,
@@ -110,6 +122,7 @@ impl<'a> Schedule<'a> {
             scan: None,
             scanned: None,
             scan_at: now,
+            overtakes: 0,
             must_read: true,
             must_fence: true,
             must_test_fence: false,
@@ -154,11 +167,16 @@ impl<'a> Schedule<'a> {
         }
         let read_at = self.read_at(now);
         let may_retry = || now < read_at && self.writable(now).next().is_some();
-        if self.has_urgent_write(now) || self.may_write(now) && may_retry() {
+        let is_page_due = read_at <= now && !self.awaits_page();
+        let yields = is_page_due && self.overtakes >= MOST_OVERTAKES && !self.must_fence;
+        if !yields && self.has_urgent_write(now) || self.may_write(now) && may_retry() {
             match self.batch(now) {
                 Ok(batch) => {
-                    // Its earlier pages would lack this write.
-                    self.scan = None;
+                    self.overtakes = self.overtakes.saturating_add(is_page_due.into());
+                    if self.must_fence {
+                        // An unknown write may have landed between its pages.
+                        self.scan = None;
+                    }
                     return Step::Write(batch);
                 }
                 Err(why) => {
@@ -168,15 +186,23 @@ impl<'a> Schedule<'a> {
                 }
             }
         }
+        if self.awaits_page() {
+            return Step::Wait(now + RECHECK);
+        }
         if now < read_at {
             let rejections = self.entries.values().filter_map(|entry| entry.rejections.as_ref());
             let retries = rejections.chain(&self.writes).map(|trouble| trouble.retry_at);
             return Step::Wait(retries.filter(|at| *at > now).fold(read_at, Instant::min));
         }
-        self.request_at = now + self.limits.gap;
-        let start =
-            || Scan { zone: Zone::default(), records: 0, cursor: Vec::new(), started_at: now };
-        Step::Read(self.scan.get_or_insert_with(start).cursor.clone())
+        (self.request_at, self.overtakes) = (now + self.limits.gap, 0);
+        let scan = self.scan.get_or_insert_with(|| Scan::new(now));
+        scan.awaits_page = true;
+        Step::Read(scan.cursor.clone())
+    }
+
+    /// Returns `true` if a page has been requested, and is still wanted.
+    pub(super) fn awaits_page(&self) -> bool {
+        self.scan.as_ref().is_some_and(|scan| scan.awaits_page)
     }
 
     /// Returns the time at which the next page is due.
@@ -213,7 +239,7 @@ impl<'a> Schedule<'a> {
     }
 
     /// Returns `true` if a write must not wait for a scan.
-    pub(super) fn has_urgent_write(&self, now: Instant) -> bool {
+    fn has_urgent_write(&self, now: Instant) -> bool {
         self.may_write(now)
             && (self.must_fence || self.writable(now).any(|(_, entry)| entry.rejections.is_none()))
     }
@@ -248,7 +274,7 @@ impl<'a> Schedule<'a> {
         let now = Instant::now();
         self.request_at = now + self.limits.gap;
         let Err(Failure { kind, why }) = result else { return self.accepted(batch, now) };
-        self.must_fence = true;
+        (self.must_fence, self.scan) = (true, None);
         match kind {
             FailureKind::Throttled(pause) => self.request_at = self.request_at.max(now + pause),
             FailureKind::Rejected if self.is_retry(&batch) => self.must_test_fence = true,
@@ -290,6 +316,10 @@ impl<'a> Schedule<'a> {
             if change.name != self.owner.fence {
                 tracing::info!(%change, "a DNS provider accepted a change");
             }
+            if let Some(scan) = &mut self.scan {
+                scan.is_shifted |= self.limits.pages_by_offset && change.shrinks();
+                scan.written.insert((change.name.clone(), change.kind), change.clone());
+            }
             self.zone.get_or_insert_default().apply(change);
         }
         for name in &batch.names {
@@ -305,6 +335,11 @@ impl<'a> Schedule<'a> {
     pub(super) fn read(&mut self, result: Result<Page, Failure>) {
         let now = Instant::now();
         let Some(mut scan) = self.scan.take() else { return };
+        scan.awaits_page = false;
+        if result.is_ok() && scan.is_shifted && !scan.cursor.is_empty() {
+            // A record that was skipped would be taken for absent, so the scan starts again.
+            return;
+        }
         match result.and_then(|page| scan.add(page, &self.spec.zone)) {
             Ok(true) => self.scanned(scan, now),
             Ok(false) => self.scan = Some(scan),
@@ -319,7 +354,10 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    fn scanned(&mut self, scan: Scan, now: Instant) {
+    fn scanned(&mut self, mut scan: Scan, now: Instant) {
+        for change in std::mem::take(&mut scan.written).into_values() {
+            scan.zone.apply(change);
+        }
         let known = self.zone.as_ref().and_then(|zone| self.owner.fence_in(zone));
         let found = self.owner.fence_in(&scan.zone);
         let is_same_fence = known.zip(found).is_some_and(|(known, found)| known.matches(found));
@@ -378,6 +416,18 @@ impl Entry {
 }
 
 impl Scan {
+    fn new(started_at: Instant) -> Self {
+        Self {
+            zone: Zone::default(),
+            records: 0,
+            cursor: Vec::new(),
+            started_at,
+            awaits_page: false,
+            written: BTreeMap::new(),
+            is_shifted: false,
+        }
+    }
+
     /// Adds a page, and returns `true` if it was the last one.
     fn add(&mut self, page: Page, apex: &DnsName) -> Result<bool, Failure> {
         self.records += page.records.len().max(1);

@@ -8,6 +8,7 @@ use holdfast_types::DnsName;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
+use tokio::time::sleep;
 
 use self::memory::{Fault, GAP, Memory};
 use super::*;
@@ -298,6 +299,46 @@ async fn a_failover_does_not_wait_for_a_scan() {
         assert_eq!(address(&memory, "shop"), value);
     }
     assert!(leader.status().is_lagging(), "the zone cannot be read");
+}
+
+#[tokio::test(start_paused = true)]
+async fn constant_writes_neither_stop_a_scan_nor_wait_for_its_pages() {
+    let memory = Memory::default();
+    let labels = ["a", "shop", "www"];
+    let leader = Leader::settled(&memory, &json!({ "scan_interval": "10s" }), &labels).await;
+    memory.lock().read_time = Duration::from_secs(2);
+    memory.lock().set(&name("www"), Kind::A, 30, &[OTHER]);
+    leader.decide("new", EU);
+    let mut recent = Vec::new();
+    for host in (1..=250).cycle().take(600) {
+        let value = format!("198.51.100.{host}");
+        leader.decide("a", &value);
+        recent.push(value);
+        sleep(GAP / 2).await;
+        let written = address(&memory, "a");
+        assert!(recent.len() < 10 || recent[recent.len() - 10..].contains(&written), "{written}");
+    }
+    assert_eq!([address(&memory, "www"), address(&memory, "new")], [EU, EU]);
+    assert_eq!(leader.status().drift, 1, "its own writes are not drift");
+    assert!(memory.lock().requests.windows(2).all(|pair| pair[1] - pair[0] >= GAP));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deletion_between_two_pages_hides_no_record() {
+    let memory = Memory::default();
+    let labels = ["a", "b", "c", "d", "e", "f"];
+    let leader = Leader::settled(&memory, &json!({ "scan_interval": "10s" }), &labels).await;
+    memory.lock().read_time = Duration::from_secs(1);
+    for count in [2, 1].repeat(40) {
+        let values = [EU, US].into_iter().take(count).map(str::to_owned);
+        let sets = [(Kind::A, RecordSet::new(30, values))].into();
+        let target = Arc::new(Target::Records { sets, note: String::new(), awaits_health: false });
+        leader.desired.send_modify(|desired| drop(desired.names.insert(name("a"), target)));
+        sleep(Duration::from_millis(700)).await;
+    }
+    pass(30).await;
+    let Status { in_sync, drift, .. } = leader.status();
+    assert_eq!((in_sync, drift), (labels.len(), 0));
 }
 
 #[tokio::test(start_paused = true)]

@@ -36,6 +36,8 @@ pub(super) struct State {
     pub(super) records: Vec<Record>,
     pub(super) write_faults: VecDeque<Fault>,
     pub(super) read_faults: VecDeque<Fault>,
+    /// The time from reading a page to its response.
+    pub(super) read_time: Duration,
     /// A name whose changes are rejected.
     pub(super) forbidden: Option<DnsName>,
     pub(super) requests: Vec<Instant>,
@@ -116,7 +118,7 @@ impl Memory {
 #[async_trait]
 impl Provider for Memory {
     fn limits(&self) -> Limits {
-        Limits { gap: GAP, records: 22 }
+        Limits { gap: GAP, records: 22, pages_by_offset: true }
     }
 
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure> {
@@ -128,6 +130,10 @@ impl Provider for Memory {
         let start = cursor.first().map_or(0, |(_, start)| start.parse().expect("a number"));
         let (all, end) = (self.lock().records.clone(), start + PER_PAGE);
         let next = Vec::from_iter((end < all.len()).then(|| ("start", end.to_string())));
+        let read_time = self.lock().read_time;
+        if !read_time.is_zero() {
+            sleep(read_time).await;
+        }
         Ok(Page { records: all.into_iter().skip(start).take(PER_PAGE).collect(), next })
     }
 
