@@ -5,9 +5,11 @@
 pub(crate) mod clock;
 pub(crate) mod data_dir_lock;
 pub(crate) mod disk_space;
+pub(crate) mod http1;
 pub(crate) mod low_priority;
 pub(crate) mod object_stores;
 pub(crate) mod otlp_collector;
+pub(crate) mod own_thread;
 pub(crate) mod peers;
 pub(crate) mod raft_config;
 pub(crate) mod readiness;

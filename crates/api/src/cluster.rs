@@ -348,6 +348,7 @@ fn node(context: &Context, overview: &GroupOverview) -> pb::Node {
         lane_problems: facts.answering().map(|lanes| lanes.problems()).unwrap_or_default(),
         xdp_problems: xdp_fallbacks.iter().map(xdp_problem).collect(),
         dns_providers: facts.dns_providers(),
+        decision_problem: facts.decision_problem().unwrap_or_default(),
         xds_problems: facts.xds_problems(),
         identity_provider_problem: facts.identity_provider_problem().unwrap_or_default(),
         xdp_fallbacks,

@@ -114,6 +114,10 @@ pub trait NodeFacts: Send + Sync + 'static {
     fn dns_providers(&self) -> Vec<holdfast_wire::pb::v1::DnsProviderStatus> {
         Vec::new()
     }
+    /// Why the decision URL and the agent check are not served, although they are configured.
+    fn decision_problem(&self) -> Option<String> {
+        None
+    }
     /// Why xDS clients of this node do not follow its decisions.
     fn xds_problems(&self) -> Vec<holdfast_wire::pb::v1::XdsProblem> {
         Vec::new()

@@ -3,8 +3,8 @@
 use std::io;
 
 use tokio::runtime::Builder;
-use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
+
+use super::own_thread;
 
 /// The worker threads of one feature.
 const THREADS: usize = 2;
@@ -18,24 +18,14 @@ pub(crate) async fn run(
     name: &'static str,
     work: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<()> {
-    let (stop, (done, ended)) = (CancellationToken::new(), oneshot::channel());
-    let _stop_on_drop = stop.clone().drop_guard();
-    std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+    let runtime = move || {
         // On Linux this applies to the calling thread, and the threads that it starts inherit it.
         if let Err(error) = rustix::process::setpriority_process(None, NICE) {
             tracing::warn!(name, %error, "cannot lower the priority of its threads");
         }
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(THREADS)
-            .thread_name(name)
-            .enable_all()
-            .build();
-        let ran = runtime.map(|runtime| {
-            runtime.block_on(stop.run_until_cancelled(work));
-        });
-        let _ = done.send(ran);
-    })?;
-    ended.await.unwrap_or_else(|_| Err(io::Error::other("its thread has panicked")))
+        Builder::new_multi_thread().worker_threads(THREADS).thread_name(name).enable_all().build()
+    };
+    own_thread::run_in(name, runtime, work).await
 }
 
 #[cfg(test)]

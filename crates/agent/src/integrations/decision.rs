@@ -3,29 +3,26 @@
 //! They start and stop with DNS, so they serve the last known view while the group does not run.
 //! They share one thread of their own, which is all that a flood can occupy.
 
+use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::Router;
-use futures_util::{Stream, StreamExt as _};
 use holdfast_decision::{AgentCheck, Source, router};
 use holdfast_dns::AnswersSource;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
 use holdfast_wire::listener::{ConnectionLimits, LimitedListener, Port};
 use holdfast_wire::tls::OpenTls;
-use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket};
 use tokio_util::sync::CancellationToken;
 
+use super::listener_status::ListenerStatus;
 use crate::access::server_certificate;
 use crate::config::{AgentConfig, DecisionConfig};
+use crate::context::{http1, own_thread};
 
 /// Connections of each listener. HAProxy opens one for each server that it polls.
 const CONNECTIONS: ConnectionLimits = ConnectionLimits { total: 1024, local: 64, per_address: 256 };
@@ -33,8 +30,6 @@ const CONNECTIONS: ConnectionLimits = ConnectionLimits { total: 1024, local: 64,
 const PATIENCE: Duration = Duration::from_secs(10);
 /// Longest head of a request, in bytes.
 const MOST_BYTES: usize = 8192;
-/// Pause before listeners that could not be opened are tried again.
-const RETRY: Duration = Duration::from_secs(5);
 
 /// The open sockets, which belong to no runtime yet, and the certificate.
 struct Listeners {
@@ -43,7 +38,7 @@ struct Listeners {
     tls: Option<Arc<OpenTls>>,
 }
 
-/// Serves the configured listeners until `stop`.
+/// Serves the configured listeners until `stop`, and returns their status.
 ///
 /// Errors: they cannot be opened on the agent's first start. On later starts that must not stop
 /// DNS, so they are tried again.
@@ -53,34 +48,34 @@ pub(crate) fn start(
     answers: &AnswersSource,
     clock: Arc<dyn Clock>,
     stop: CancellationToken,
-) -> Result<(), String> {
+) -> Result<ListenerStatus, String> {
+    let status = ListenerStatus::default();
     if config.sockets().next().is_none() {
-        return Ok(());
+        return Ok(status);
     }
-    let mut opened = match open(config, clock.now()) {
+    // An agent that replaces another one listens before that one stops.
+    let mut first = match open(config, clock.now()) {
         Err(problem) if is_first_start => return Err(problem),
-        opened => opened,
+        opened => Some(opened),
     };
-    let (config, answers) = (config.clone(), answers.clone());
+    let (config, answers, opening) = (config.clone(), answers.clone(), status.clone());
     let serving = async move {
-        let listeners = loop {
-            match opened {
-                Ok(listeners) => break listeners,
-                Err(problem) => tracing::error!(problem, "decisions are not served; retrying"),
-            }
-            tokio::time::sleep(RETRY).await;
-            opened = open(&config, clock.now());
-        };
+        let attempt = || ready(first.take().unwrap_or_else(|| open(&config, clock.now())));
+        let listeners = opening.open(attempt).await;
         if let Err(error) = serve(listeners, config, answers, clock).await {
-            tracing::error!(%error, "decisions are not served until the next start");
+            opening.fail(&format!("decision: {error}; restart the agent"));
         }
     };
-    let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => drop(runtime.block_on(stop.run_until_cancelled(serving))),
-        Err(error) => tracing::error!(%error, "decisions are not served until the next start"),
+    let until_stop = async move {
+        stop.run_until_cancelled(serving).await;
     };
-    let spawned = std::thread::Builder::new().name("decision".into()).spawn(run);
-    spawned.map(drop).map_err(|error| format!("decision: cannot start a thread: {error}"))
+    let running = status.clone();
+    tokio::spawn(async move {
+        if let Err(error) = own_thread::run("decision", until_stop).await {
+            running.fail(&format!("decision: {error}; restart the agent"));
+        }
+    });
+    Ok(status)
 }
 
 /// Checks the certificate of the decision URL. Errors: the key, and what is wrong with its file.
@@ -133,11 +128,14 @@ async fn serve(
         tokio::spawn(serve_agent_checks(limited(listener)?, Arc::new(check)));
     }
     if let Some(listener) = listeners.url {
-        let (incoming, routes) = (limited(listener)?.incoming(), router(source, config.tokens));
-        match &listeners.tls {
-            Some(tls) => tokio::spawn(serve_url(tls.server().secure(incoming), routes)),
-            None => tokio::spawn(serve_url(incoming, routes)),
-        };
+        let incoming = limited(listener)?.incoming();
+        let routes = TowerToHyperService::new(router(source, config.tokens));
+        if let Some(tls) = &listeners.tls {
+            let incoming = tls.server().secure(incoming);
+            tokio::spawn(http1::serve(incoming, PATIENCE, MOST_BYTES, routes));
+        } else {
+            tokio::spawn(http1::serve(incoming, PATIENCE, MOST_BYTES, routes));
+        }
     }
     server_certificate::follow(listeners.tls, clock).await;
     Ok(())
@@ -153,16 +151,39 @@ async fn serve_agent_checks(listener: LimitedListener, check: Arc<AgentCheck>) {
     tokio::join!(accepting, check.follow());
 }
 
-async fn serve_url<Io>(incoming: impl Stream<Item = io::Result<Io>>, routes: Router)
-where
-    Io: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(MOST_BYTES);
-    let mut incoming = pin!(incoming);
-    while let Some(accepted) = incoming.next().await {
-        let Ok(connection) = accepted else { continue };
-        let service = TowerToHyperService::new(routes.clone());
-        tokio::spawn(server.serve_connection(TokioIo::new(connection), service));
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpStream;
+    use tokio::time::{sleep, timeout};
+
+    use super::*;
+    use crate::context::clock::SystemClock;
+
+    async fn until(condition: impl Fn() -> bool) {
+        let waiting = async {
+            while !condition() {
+                sleep(Duration::from_millis(10)).await;
+            }
+        };
+        timeout(Duration::from_secs(30), waiting).await.expect("it becomes true");
+    }
+
+    #[tokio::test]
+    async fn a_port_in_use_is_reported_until_it_is_free() {
+        let occupant = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = occupant.local_addr().expect("it is bound");
+        let config = DecisionConfig { listen: Some(address), ..DecisionConfig::default() };
+        let (_publisher, answers) = holdfast_dns::channel();
+        let stop = CancellationToken::new();
+        let _stop_on_drop = stop.clone().drop_guard();
+        let begin =
+            |is_first| start(&config, is_first, &answers, Arc::new(SystemClock), stop.clone());
+        let refusal = begin(true).expect_err("a new agent exits");
+        assert!(refusal.starts_with("decision.listen: cannot listen on "), "{refusal}");
+        let status = begin(false).expect("an agent that has served continues");
+        until(|| status.problem().as_ref() == Some(&refusal)).await;
+        drop(occupant);
+        until(|| status.problem().is_none()).await;
+        TcpStream::connect(address).await.expect("it listens");
     }
 }

@@ -1,5 +1,6 @@
 //! Serves decisions through the DNS providers, proxies and health checks that users already run.
 
 pub(crate) mod decision;
+pub(crate) mod listener_status;
 pub(crate) mod providers;
 pub(crate) mod xds;

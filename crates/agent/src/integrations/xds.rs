@@ -5,10 +5,9 @@
 
 mod client;
 
-use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
@@ -19,37 +18,30 @@ use holdfast_wire::pb::v1::XdsProblem;
 use holdfast_wire::tls::ServerTls;
 use holdfast_xds::{Problems, Server};
 use tokio::net::TcpListener;
-use tokio::sync::oneshot;
 use tonic::transport::server::Connected as _;
 
 use self::client::XdsClient;
+use super::listener_status::ListenerStatus;
 use crate::config::AgentConfig;
-use crate::context::AgentContext;
+use crate::context::{AgentContext, own_thread};
 
 /// One host may run a client in each of hundreds of containers.
 const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { total: 4096, local: 64, per_address: 1024 };
 /// Time for which a connection may be silent, which is longer than the server's pings take.
 const SILENCE: Duration = Duration::from_secs(45);
-/// Pause before a port that could not be opened is tried again.
-const RETRY: Duration = Duration::from_secs(1);
 
 /// What `doctor` reports of xDS.
 #[derive(Debug, Default)]
 pub(crate) struct XdsStatus {
     clients: Problems,
-    /// Why the port is not open.
-    listener: Mutex<Option<String>>,
+    listener: ListenerStatus,
 }
 
 impl XdsStatus {
-    fn listener(&self) -> MutexGuard<'_, Option<String>> {
-        self.listener.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn problems(&self) -> Vec<XdsProblem> {
         let next = "find the process that uses the port (ss -ltnp), or change listen.xds";
-        let listener = self.listener().clone().map(|problem| (problem, next.to_owned()));
+        let listener = self.listener.problem().map(|problem| (problem, next.to_owned()));
         let all = listener.into_iter().chain(self.clients.report());
         all.map(|(problem, next_step)| XdsProblem { problem, next_step }).collect()
     }
@@ -77,55 +69,27 @@ pub(crate) fn begin(
     let (group, answers) = (context.group.clone(), context.answers.clone());
     let listener = XdsListener { address, config, group, answers, tls, status };
     context.tasks.run("xds", listener, |listener| async {
-        if let Err(error) = listener.serve_on_own_thread().await {
+        if let Err(error) = own_thread::run("xds", listener.serve()).await {
             tracing::error!(%error, "xDS is not served");
         }
     });
 }
 
 impl XdsListener {
-    /// Serves until this future is dropped or the thread ends. Errors: there is no thread.
-    async fn serve_on_own_thread(self) -> io::Result<()> {
-        let (mut failure, failed) = oneshot::channel();
-        let run = move || match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-            Ok(runtime) => runtime.block_on(async {
-                tokio::select! {
-                    () = self.serve() => {}
-                    () = failure.closed() => {}
-                }
-            }),
-            Err(error) => drop(failure.send(error)),
+    async fn serve(self) {
+        let address = self.address;
+        let bind = move || async move {
+            let bound = TcpListener::bind(address).await;
+            bound.map_err(|error| format!("xDS is not served: cannot listen on {address}: {error}"))
         };
-        std::thread::Builder::new().name("xds".into()).spawn(run)?;
-        failed.await.map_or(Ok(()), Err)
-    }
-
-    async fn serve(&self) {
-        let listener = LimitedListener::new(self.bind().await, Port::Xds, CONNECTIONS, SILENCE);
+        let listener = self.status.listener.open(bind).await;
+        let listener = LimitedListener::new(listener, Port::Xds, CONNECTIONS, SILENCE);
         let decisions = self.answers.decisions();
         let (server, following) = Server::new(decisions, self.status.clients.clone());
         tokio::select! {
             biased;
             () = following => {}
             () = self.accept(listener, server) => {}
-        }
-    }
-
-    /// Waits until the port can be opened. The rest of the agent does not depend on that.
-    async fn bind(&self) -> TcpListener {
-        loop {
-            let error = match TcpListener::bind(self.address).await {
-                Ok(listener) => {
-                    *self.status.listener() = None;
-                    return listener;
-                }
-                Err(error) => error,
-            };
-            let problem = format!("xDS is not served: cannot listen on {}: {error}", self.address);
-            if self.status.listener().replace(problem.clone()).is_none() {
-                tracing::error!("{problem}; retrying");
-            }
-            tokio::time::sleep(RETRY).await;
         }
     }
 

@@ -5,12 +5,10 @@
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Body;
-use futures_util::StreamExt as _;
 use holdfast_api::LocalApi;
 use holdfast_console::{Pages, SharedConsole, SignInConfig};
 use holdfast_oidc::Client;
@@ -19,17 +17,15 @@ use holdfast_types::seam::Clock;
 use holdfast_wire::listener::{ConnectionLimits, LimitedListener, Port};
 use holdfast_wire::tls::OpenTls;
 use hyper::body::Incoming;
-use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::net::TcpListener;
 
 use super::lifecycle::listeners::listen;
 use crate::access::server_certificate;
 use crate::access::single_sign_on::SingleSignOn;
 use crate::config::{AgentConfig, ConsoleConfig, Tls, saved};
-use crate::context::low_priority;
 use crate::context::tasks::Tasks;
+use crate::context::{http1, low_priority};
 
 /// A whole office can be behind one address, and each browser opens several connections.
 const CONNECTIONS: ConnectionLimits = ConnectionLimits { total: 1024, local: 32, per_address: 512 };
@@ -127,16 +123,10 @@ impl ConsoleListener {
 }
 
 async fn accept(listener: TcpListener, tls: &OpenTls, console: Arc<SharedConsole>) {
-    let mut server = http1::Builder::new();
-    server.timer(TokioTimer::new()).header_read_timeout(HEAD_TIMEOUT).max_buf_size(MAX_HEAD);
     let accepted = LimitedListener::new(listener, Port::Console, CONNECTIONS, SILENCE).incoming();
-    let mut connections = pin!(tls.server().secure(accepted));
-    while let Some(connection) = connections.next().await {
-        let (Ok(connection), console) = (connection, console.clone()) else { continue };
-        let service = service_fn(move |request: hyper::Request<Incoming>| {
-            let console = console.clone();
-            async move { Ok::<_, Infallible>(console.respond(request.map(Body::new)).await) }
-        });
-        tokio::spawn(server.serve_connection(TokioIo::new(connection), service));
-    }
+    let service = service_fn(move |request: hyper::Request<Incoming>| {
+        let console = console.clone();
+        async move { Ok::<_, Infallible>(console.respond(request.map(Body::new)).await) }
+    });
+    http1::serve(tls.server().secure(accepted), HEAD_TIMEOUT, MAX_HEAD, service).await;
 }

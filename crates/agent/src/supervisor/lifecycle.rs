@@ -48,6 +48,7 @@ use crate::context::clock::{GroupClock, SystemClock, SystemEntropy};
 use crate::context::data_dir_lock::released;
 use crate::failover::offline::{Offline, OfflineHandler};
 use crate::failover::traces;
+use crate::integrations::listener_status::ListenerStatus;
 use crate::integrations::providers;
 use crate::monitoring::{notifier, slo, status_pages};
 use crate::recovery::drills::Kill;
@@ -91,6 +92,8 @@ pub(crate) struct Supervisor<'a> {
     pub(crate) clock: Arc<SystemClock>,
     /// What is kept of the region tier below this one.
     pub(crate) region: RegionProcessState,
+    /// The listeners of the decision URL and the agent check.
+    pub(crate) decision: ListenerStatus,
 }
 
 impl Supervisor<'_> {
@@ -330,6 +333,7 @@ impl Supervisor<'_> {
             certificate: certificate.clone(),
             indicators,
             providers: providers::begin(&context, &self.keys, config, self.clock.clone()),
+            decision: self.decision.clone(),
             waits: agent.waits(),
             offline: OfflineHandler::open(&self.offline, &context, config),
             region: self.region.facts.clone(),

@@ -108,8 +108,14 @@ async fn run_whole(
         sockets = Inherited::default();
         pause = LONGEST_PAUSE.min(2 * pause);
     };
-    decision::start(&config.decision, is_first_start, &answers, clock.clone(), dns_stop.clone())
-        .map_err(AgentError::Ended)?;
+    let decision = decision::start(
+        &config.decision,
+        is_first_start,
+        &answers,
+        clock.clone(),
+        dns_stop.clone(),
+    )
+    .map_err(AgentError::Ended)?;
     let inside = Supervisor {
         config,
         publisher,
@@ -121,6 +127,7 @@ async fn run_whole(
         clock,
         offline: offline.clone(),
         region,
+        decision,
     };
     let ended = match take_over(account, predecessor).await {
         Ok(()) => {
@@ -344,6 +351,10 @@ impl NodeFacts for AgentFacts {
             next_step: next_step.to_owned(),
         };
         self.xdp().fallbacks().into_iter().map(told).collect()
+    }
+
+    fn decision_problem(&self) -> Option<String> {
+        self.decision().problem()
     }
 
     fn xds_problems(&self) -> Vec<pb::XdsProblem> {

@@ -29,6 +29,7 @@ use crate::context::readiness::HealthPart;
 use crate::context::tasks::Tasks;
 use crate::failover::isolation_check::IsolationCheck;
 use crate::failover::offline::OfflineHandler;
+use crate::integrations::listener_status::ListenerStatus;
 use crate::integrations::providers::Providers;
 use crate::integrations::xds::XdsStatus;
 use crate::monitoring::slo::Indicators;
@@ -87,6 +88,8 @@ pub(crate) struct StatusSources {
     pub(crate) indicators: Indicators,
     /// The DNS providers that it keeps in sync.
     pub(crate) providers: Providers,
+    /// The listeners of the decision URL and the agent check.
+    pub(crate) decision: ListenerStatus,
     /// What knows the lanes of DNS.
     pub(crate) waits: Option<crate::regions::answer_feed::AppliedWaiter>,
     /// Its offline orders and its spool.
@@ -159,6 +162,11 @@ impl AgentFacts {
     /// Signs a checkpoint with the certificate in use; without TLS it stays as it is.
     pub(crate) fn signed(&self, checkpoint: AuditCheckpoint) -> Result<AuditCheckpoint, String> {
         checkpoints::signed(checkpoint, self.sources.certificate.as_deref())
+    }
+
+    /// The listeners of the decision URL and the agent check.
+    pub(crate) fn decision(&self) -> &ListenerStatus {
+        &self.sources.decision
     }
 
     /// Why xDS clients do not follow this agent.

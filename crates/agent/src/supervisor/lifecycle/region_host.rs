@@ -129,6 +129,7 @@ impl<'a> Host<'a> {
             offline: global.region.orders(config, &global.publisher),
             clock: global.clock.clone(),
             region: RegionProcessState::default(),
+            decision: global.decision.clone(),
         }
     }
 

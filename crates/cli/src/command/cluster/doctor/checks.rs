@@ -215,6 +215,12 @@ pub(super) fn readiness(survey: &Survey) -> Vec<Finding> {
                 next_step(&part.name, &part.detail, name),
             ));
         }
+        if !node.decision_problem.is_empty() {
+            let problem = crate::output::shown(&node.decision_problem);
+            let text = format!("{name}: the decision listeners are not open: {problem}");
+            let next = format!("check the ports and files under [decision] on {name}");
+            findings.push(Finding::bad("readiness", text, next));
+        }
         for task in node.tasks.iter().filter(|task| task.state != "running") {
             let text = format!("{name}: task {} is {}: {}", task.name, task.state, task.last_error);
             findings.push(Finding::bad("readiness", text, format!("check the log of {name}")));

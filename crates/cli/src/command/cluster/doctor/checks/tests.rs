@@ -78,7 +78,7 @@ fn a_healthy_cluster_has_nothing_but_ok() {
 fn each_fault_is_found_by_its_check() {
     type Check = fn(&Survey) -> Vec<Finding>;
     type PlantedFault = fn(u64, &mut pb::GetClusterResponse);
-    let faults: [(&str, Level, Check, PlantedFault); 14] = [
+    let faults: [(&str, Level, Check, PlantedFault); 15] = [
         ("asked of a former member", Level::Bad, quorum, |_, a| a.dismissed = true),
         ("no quorum", Level::Bad, quorum, |_, a| a.quorum = false),
         ("two leaders of one term", Level::Bad, quorum, |id, a| a.leader = id),
@@ -94,6 +94,9 @@ fn each_fault_is_found_by_its_check() {
             let part =
                 pb::ReadinessPart { name: "dns".into(), ready: id != 2, detail: "no view".into() };
             node(a).readiness.push(part);
+        }),
+        ("a decision listener not open", Level::Bad, readiness, |_, a| {
+            node(a).decision_problem = "decision.listen: cannot listen".into();
         }),
         ("a task restarting", Level::Bad, readiness, |_, a| {
             node(a).tasks.push(pb::Task { state: "restarting".into(), ..pb::Task::default() });
