@@ -23,12 +23,10 @@ use holdfast_types::spec::{Service, spec_error};
 use super::commands::register_endpoint::registered;
 use crate::log::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::log::event::Event;
+use crate::pipeline::deadlines::STANDSTILL;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::validate::not_found;
 use crate::{ServiceState, State};
-
-/// Delay of the leases' deadline from which the group counts as having had no quorum.
-const STANDSTILL: Duration = Duration::from_secs(2);
 
 impl Actor {
     /// Returns the id of this actor's lease of that name. No other actor's lease can have it.

@@ -1,9 +1,14 @@
 //! Finds the next time at which the state changes without a command, feature by feature.
 
+use core::time::Duration;
+
 use holdfast_types::time::Timestamp;
 
 use crate::State;
 use crate::access::breakglass;
+
+/// Delay of a deadline from which the group counts as having had no leader or no quorum.
+pub(crate) const STANDSTILL: Duration = Duration::from_secs(2);
 
 /// The next time at which the state has something due.
 #[derive(Debug, Clone, PartialEq, Eq)]

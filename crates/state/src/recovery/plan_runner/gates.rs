@@ -19,12 +19,11 @@ use holdfast_types::time::Timestamp;
 use super::tasks::{Progress, TaskContext, done_if};
 use crate::failover::observers::Observers;
 use crate::pipeline::ApplyContext;
+use crate::pipeline::deadlines::STANDSTILL;
 use crate::recovery::hook_call::QUERY;
 use crate::recovery::run::{Headroom, StepTask};
 use crate::{ServiceState, State};
 
-/// Delay of a run's deadline from which the group counts as having stood still.
-const STANDSTILL: Duration = Duration::from_secs(2);
 /// Longest part of a warm-up for which gates and moves wait.
 const LONGEST_WARM_UP: Duration = Duration::from_secs(5);
 /// Longest time for which a watch goes on after a warm-up.
