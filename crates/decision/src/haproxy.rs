@@ -7,12 +7,12 @@
 //! A connection that closes without a reply changes nothing in HAProxy. That is the response to a
 //! wrong token and to an unknown service.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_failover::serving::{Decision, Decisions};
+use holdfast_failover::serving::{Decisions, ServingEndpoint, ServingPool};
 use holdfast_types::id::ServiceId;
 use holdfast_types::spec::AddressFamily;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
@@ -121,25 +121,27 @@ impl History {
                 continue;
             }
             // An entry has no effect while its part is served.
-            let parts = alive_parts(before, after);
+            let is_down = |one: &ServingEndpoint| after.down.contains(&one.name);
+            let was_served = before.serving().served().filter(|(_, one)| !is_down(one));
+            let parts = was_served.flat_map(parts_of);
             self.leaving.extend(parts.map(|part| ((id.clone(), part), now + overlap)));
-            for failed in &after.down {
-                self.leaving.remove(&(id.clone(), Part::Endpoint(failed.clone())));
+            let (dead, alive): (Vec<_>, Vec<_>) =
+                after.serving().endpoints().partition(|(_, one)| is_down(one));
+            let alive: BTreeSet<Part> = alive.into_iter().flat_map(parts_of).collect();
+            for part in dead.into_iter().flat_map(parts_of).filter(|it| !alive.contains(it)) {
+                self.leaving.remove(&(id.clone(), part));
             }
         }
         self.decisions = latest;
     }
 }
 
-/// Returns the pools and endpoints that were served before a change, and have not failed.
-fn alive_parts<'a>(before: &'a Decision, after: &'a Decision) -> impl Iterator<Item = Part> + 'a {
-    let alive = before.serving().served().filter(|(_, one)| !after.down.contains(&one.name));
-    alive.flat_map(|(pool, one)| {
-        let families = AddressFamily::ALL.map(Some).into_iter().chain([None]);
-        let families = families.filter(move |family| is_in(one, *family));
-        let pools = families.map(move |family| Part::Pool(pool.name.clone(), family));
-        pools.chain([Part::Endpoint(one.name.clone())])
-    })
+/// Returns the parts to which an endpoint belongs.
+fn parts_of((pool, one): (&ServingPool, &ServingEndpoint)) -> Vec<Part> {
+    let families = AddressFamily::ALL.map(Some).into_iter().chain([None]);
+    let families = families.filter(|family| is_in(one, *family));
+    let pools = families.map(|family| Part::Pool(pool.name.clone(), family));
+    pools.chain([Part::Endpoint(one.name.clone())]).collect()
 }
 
 #[cfg(test)]
@@ -203,6 +205,16 @@ mod tests {
         agent.serve(serving([0, 0, 0]));
         assert_eq!(poll(&check, "endpoint/e2").await, DOWN);
         assert_eq!(poll(&check, "endpoint/e3").await, DOWN);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_pool_whose_endpoints_fail_one_by_one_gets_no_overlap() {
+        let (agent, check) = start(serving([1, 1, 0]));
+        agent.serve_without(serving([0, 1, 0]), &["e1"]);
+        assert_eq!(poll(&check, "pool/eu").await, "up 100%\n");
+        agent.serve_without(serving([0, 0, 1]), &["e1", "e2"]);
+        assert_eq!(poll(&check, "pool/eu").await, DOWN);
+        assert_eq!(poll(&check, "pool/eu/ipv4").await, DOWN);
     }
 
     #[tokio::test(start_paused = true)]
