@@ -27,6 +27,8 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
 /// Greatest age of the scan by which a name counts as free.
 const FRESH: Duration = Duration::from_secs(60);
+/// Time after which a new name shares a batch with failovers, whose write it could spoil.
+const CLAIM_PATIENCE: Duration = Duration::from_secs(10);
 /// Most writes that go before a page that is due.
 const MOST_OVERTAKES: u32 = 4;
 /// How often a slow read checks whether a paused write is due.
@@ -258,7 +260,13 @@ impl<'a> Schedule<'a> {
         let best = candidates().map(|(_, entry)| rank(entry)).min();
         let mut size = fence.size();
         let mut batch = Batch { names: Vec::new(), changes: vec![fence] };
-        for (name, entry) in candidates().filter(|(_, entry)| Some(rank(entry)) == best) {
+        let is_overdue = |entry: &Entry| {
+            best == Some((false, false, Reverse(usize::MAX)))
+                && rank(entry) == (false, true, Reverse(usize::MAX))
+                && entry.since + CLAIM_PATIENCE <= now
+        };
+        let first = candidates().filter(|(_, entry)| Some(rank(entry)) == best);
+        for (name, entry) in first.chain(candidates().filter(|(_, entry)| is_overdue(entry))) {
             size += entry.plan.changes.iter().map(Change::size).sum::<usize>();
             let is_full = size > self.limits.records || batch.names.len() >= entry.company;
             if is_full && !batch.names.is_empty() {
