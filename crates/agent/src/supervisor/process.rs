@@ -59,17 +59,22 @@ pub fn run(
     Box::pin(run_whole(config, start, shutdown))
 }
 
-async fn run_whole(
-    config: AgentConfig,
-    start: Start,
-    shutdown: CancellationToken,
-) -> Result<(), AgentError> {
-    // What it stores is for its own account alone, whatever the shell that starts it allows.
+/// Sets what applies to the whole process.
+fn prepare_process() {
+    // Only the agent's account may read its files, whatever the umask of the shell that starts it.
     rustix::process::umask(Mode::RWXU.complement());
     #[cfg(debug_assertions)]
     if let Ok(name) = std::env::var("HOLDFAST_FAILPOINT") {
         holdfast_types::failpoint::enable(&name);
     }
+}
+
+async fn run_whole(
+    config: AgentConfig,
+    start: Start,
+    shutdown: CancellationToken,
+) -> Result<(), AgentError> {
+    prepare_process();
     let clock = Arc::new(SystemClock);
     let started_at = clock.now();
     // DNS is first to start and last to stop: it answers from disk while everything else is still on its way.
@@ -108,14 +113,9 @@ async fn run_whole(
         sockets = Inherited::default();
         pause = LONGEST_PAUSE.min(2 * pause);
     };
-    let decision = decision::start(
-        &config.decision,
-        is_first_start,
-        &answers,
-        clock.clone(),
-        dns_stop.clone(),
-    )
-    .map_err(AgentError::Ended)?;
+    let stop = dns_stop.clone();
+    let decision = decision::start(&config.decision, is_first_start, &answers, clock.clone(), stop)
+        .map_err(AgentError::Ended)?;
     let inside = Supervisor {
         config,
         publisher,
