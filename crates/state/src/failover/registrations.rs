@@ -17,8 +17,8 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::registration::{
     LeasedRegistration, PoolEndpoint, RegistrationLease, with_leased, without_leased,
 };
-use holdfast_types::id::{EndpointName, ResourceName, ServiceId};
-use holdfast_types::spec::{Service, spec_error};
+use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
+use holdfast_types::spec::{Endpoint, Service, spec_error};
 
 use super::commands::register_endpoint::registered;
 use crate::log::command::{Actor, ActorKind, Command, Rejection, Reply};
@@ -27,6 +27,12 @@ use crate::pipeline::deadlines::STANDSTILL;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::validate::not_found;
 use crate::{ServiceState, State};
+
+/// The endpoints that a registration removes, and those that it adds or replaces.
+pub(crate) struct LeaseChange<'a> {
+    gone: Vec<EndpointName>,
+    new: Vec<&'a PoolEndpoint>,
+}
 
 impl Actor {
     /// Returns the id of this actor's lease of that name. No other actor's lease can have it.
@@ -50,6 +56,34 @@ impl ServiceState {
     /// Returns the service as its manifest defines it, without leased endpoints.
     pub fn declared(&self) -> Arc<Service> {
         without_leased(&self.spec, &self.leased)
+    }
+
+    /// Returns `true` if the pool has exactly this endpoint, under this lease or under none.
+    pub(crate) fn has_registered(
+        &self,
+        pool: &PoolName,
+        endpoint: &Endpoint,
+        lease: Option<&String>,
+    ) -> bool {
+        let stored = self.spec.endpoint(&endpoint.name);
+        stored.is_some_and(|(known, it)| known.name == *pool && it == endpoint)
+            && self.leased.get(&endpoint.name) == lease
+    }
+
+    /// Returns what a registration under this lease changes; `None` if it only renews the lease.
+    pub(crate) fn lease_change<'a>(
+        &self,
+        lease: &String,
+        request: &'a LeasedRegistration,
+    ) -> Option<LeaseChange<'a>> {
+        let wanted: BTreeSet<_> = request.endpoints.iter().map(|one| &one.endpoint.name).collect();
+        let own = self.leased.iter().filter(|(_, holder)| *holder == lease).map(|(name, _)| name);
+        let gone: Vec<_> =
+            own.filter(|name| request.replace && !wanted.contains(name)).cloned().collect();
+        let is_new =
+            |one: &&PoolEndpoint| !self.has_registered(&one.pool, &one.endpoint, Some(lease));
+        let new: Vec<_> = request.endpoints.iter().filter(is_new).collect();
+        (!gone.is_empty() || !new.is_empty()).then_some(LeaseChange { gone, new })
     }
 }
 
@@ -107,24 +141,16 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let (id, lease) = (&request.service, work.entry.actor.lease_id(&request.lease));
         let state = self.service(id)?;
-        let wanted = self.check_wanted(state, &lease, request)?;
-        let is_own = |name: &EndpointName| state.leased.get(name) == Some(&lease);
-        let own = state.leased.keys().filter(|name| is_own(name));
-        let (gone, kept): (Vec<_>, Vec<_>) =
-            own.filter(|name| !wanted.contains(name)).cloned().partition(|_| request.replace);
-        let is_stored = |one: &&PoolEndpoint| {
-            let stored = state.spec.endpoint(&one.endpoint.name);
-            is_own(&one.endpoint.name)
-                && stored.is_some_and(|(pool, it)| pool.name == one.pool && *it == one.endpoint)
-        };
-        let new: Vec<_> = request.endpoints.iter().filter(|one| !is_stored(one)).collect();
-        let services = self.services_under(&lease, id, !wanted.is_empty() || !kept.is_empty())?;
-        if gone.is_empty() && new.is_empty() {
+        self.check_wanted(state, &lease, request)?;
+        let keeps_others = !request.replace && state.leased.values().any(|holder| *holder == lease);
+        let services =
+            self.services_under(&lease, id, !request.endpoints.is_empty() || keeps_others)?;
+        let Some(LeaseChange { gone, new }) = state.lease_change(&lease, request) else {
             let revision = state.revision;
             self.put_lease(lease, request.ttl, services);
             self.published.mark(id);
             return Ok(Reply::Stored { revision, changed: false });
-        }
+        };
         let spec = changed(&state.spec, &gone, &new)?;
         spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         spec.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
@@ -144,13 +170,13 @@ impl State {
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
 
-    /// Checks a registration by itself and against the owners of its names, and returns these.
-    fn check_wanted<'a>(
+    /// Checks a registration by itself and against the owners of its names.
+    fn check_wanted(
         &self,
         service: &ServiceState,
         lease: &String,
-        request: &'a LeasedRegistration,
-    ) -> Result<BTreeSet<&'a EndpointName>, Rejection> {
+        request: &LeasedRegistration,
+    ) -> Result<(), Rejection> {
         let invalid =
             |field, problem: String| Err(Rejection::InvalidSpec(spec_error(field, problem)));
         if !(RegistrationLease::SHORTEST..=RegistrationLease::LONGEST).contains(&request.ttl) {
@@ -177,7 +203,7 @@ impl State {
                 None => {}
             }
         }
-        Ok(names)
+        Ok(())
     }
 
     /// Returns the services of a lease with or without this one. Errors: a limit is reached.

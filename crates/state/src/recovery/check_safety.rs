@@ -129,7 +129,7 @@ impl State {
         command: &'a Command,
     ) -> Result<Vec<(&'a ServiceId, RuleRefusal)>, Rejection> {
         let (id, after) = match command.change() {
-            Command::ApplyService { service, .. } => (&service.id, Some(self.with_leased(service))),
+            Command::ApplyService { service, .. } => (&service.id, Some(service)),
             Command::DeleteService { id, .. } => (id, None),
             _ => return Ok(Vec::new()),
         };
@@ -141,6 +141,7 @@ impl State {
         };
         self.check_rule_names(overriding)?;
         let deleted = Service { pools: Vec::new(), ..Service::clone(&stored.spec) };
+        let after = after.map(|service| self.with_leased(service));
         let after = after.as_deref().unwrap_or(&deleted);
         let refusals = self.ask_rules(id, Shift::Declare(after), overriding)?;
         Ok(refusals.into_iter().map(|refusal| (id, refusal)).collect())

@@ -1,6 +1,6 @@
 //! Finds the policy that covers a command, and the revisions that its approval depends on.
 
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -12,9 +12,9 @@ use holdfast_ops::resource::{
     ApprovalPolicy, DeclarationKey, Drill, Effect, Maintenance, RecoveryPlan, ResourceKey,
     ResourceKind, ResourceSpec, Risk, Verb,
 };
-use holdfast_types::id::{PoolName, RegionName, ResourceName, ServiceId};
+use holdfast_types::id::{RegionName, ResourceName, ServiceId};
 use holdfast_types::logic_version::SECOND_PERSON_APPROVAL;
-use holdfast_types::spec::{Endpoint, Service, spec_error};
+use holdfast_types::spec::{Service, spec_error};
 use holdfast_types::stored;
 
 use crate::State;
@@ -148,19 +148,13 @@ impl State {
         change: &Command,
     ) -> Option<Covered> {
         let state = self.data.services.get(id).filter(|_| actor.kind == ActorKind::Person)?;
-        let is_stored = |pool: &PoolName, endpoint: &Endpoint, lease: Option<&String>| {
-            let stored = state.spec.endpoint(&endpoint.name);
-            stored.is_some_and(|(known, it)| known.name == *pool && it == endpoint)
-                && state.leased.get(&endpoint.name) == lease
-        };
         let changes_nothing = match change {
-            Command::RegisterEndpoint { pool, endpoint, .. } => is_stored(pool, endpoint, None),
+            Command::RegisterEndpoint { pool, endpoint, .. } => {
+                state.has_registered(pool, endpoint, None)
+            }
             Command::DeregisterEndpoint { endpoint, .. } => state.spec.endpoint(endpoint).is_none(),
-            Command::RegisterLeased(LeasedRegistration { lease, endpoints, replace, .. }) => {
-                let lease = actor.lease_id(lease);
-                let held = state.leased.values().filter(|holder| **holder == lease).count();
-                endpoints.iter().all(|one| is_stored(&one.pool, &one.endpoint, Some(&lease)))
-                    && (!*replace || held == endpoints.len())
+            Command::RegisterLeased(request) => {
+                state.lease_change(&actor.lease_id(&request.lease), request).is_none()
             }
             _ => false,
         };

@@ -42,9 +42,9 @@ impl State {
         service: &Service,
         if_revision: Option<u64>,
     ) -> Result<Reply, Rejection> {
-        let declared = match work.is_revert() {
+        let (declared, merged) = match work.is_revert() {
             true => self.check_service_without_quota(service, if_revision)?,
-            false => self.check_service(service, if_revision)?,
+            false => self.check_service_with_quota(service, if_revision)?,
         };
         if !declared.changed {
             return Ok(declared.into());
@@ -52,11 +52,14 @@ impl State {
         let digest = stored::hash(service, self.data.logic_version).to_string();
         work.emit(Some(&service.id), Event::ServiceApplied { digest });
         let before = self.data.services.get(&service.id);
+        let has_leases = before.is_some_and(|state| !state.leased.is_empty());
         let before = before.map(|state| (state.revision, Declaration::Service(state.declared())));
-        self.store_service(work, self.with_leased(service).into_owned());
-        self.change_service(&service.id, |state, _| {
-            service.endpoints().for_each(|(_, one)| drop(state.leased.remove(&one.name)));
-        });
+        self.store_service(work, merged.into_owned());
+        if has_leases {
+            self.change_service(&service.id, |state, _| {
+                service.endpoints().for_each(|(_, one)| drop(state.leased.remove(&one.name)));
+            });
+        }
         self.record_revision(work, &DeclarationKey::Service(service.id.clone()), before);
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
@@ -67,29 +70,39 @@ impl State {
         service: &Service,
         if_revision: Option<u64>,
     ) -> Result<Declared, Rejection> {
-        let declared = self.check_service_without_quota(service, if_revision)?;
-        if declared.changed {
-            self.check_name_kept(service)?;
-            self.check_service_quotas(&[&self.with_leased(service)])?;
-        }
-        Ok(declared)
+        self.check_service_with_quota(service, if_revision).map(|(declared, _)| declared)
     }
 
-    fn check_service_without_quota(
+    fn check_service_with_quota<'a>(
         &self,
-        service: &Service,
+        service: &'a Service,
         if_revision: Option<u64>,
-    ) -> Result<Declared, Rejection> {
+    ) -> Result<(Declared, Cow<'a, Service>), Rejection> {
+        let (declared, merged) = self.check_service_without_quota(service, if_revision)?;
+        if declared.changed {
+            self.check_name_kept(service)?;
+            self.check_service_quotas(&[&*merged])?;
+        }
+        Ok((declared, merged))
+    }
+
+    /// Returns the effect, and for a change the service to store, with its leased endpoints.
+    fn check_service_without_quota<'a>(
+        &self,
+        service: &'a Service,
+        if_revision: Option<u64>,
+    ) -> Result<(Declared, Cow<'a, Service>), Rejection> {
         service.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
         let stored = self.data.services.get(&service.id);
         let revision = stored.map_or(0, |state| state.revision);
         check_revision(&service.id, if_revision, revision)?;
         if stored.is_some_and(|stored| *stored.declared() == *service) {
-            return Ok(Declared { revision, changed: false });
+            return Ok((Declared { revision, changed: false }, Cow::Borrowed(service)));
         }
-        let service = &self.with_leased(service);
-        if let Cow::Owned(merged) = service {
-            merged.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
+        let merged = self.with_leased(service);
+        let service = &*merged;
+        if matches!(merged, Cow::Owned(_)) {
+            service.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
         }
         self.check_service_unfrozen(&service.id)?;
         self.check_decides(&service.dns.name)?;
@@ -104,7 +117,7 @@ impl State {
                 limit: MAX_SERVICES as u64,
             });
         }
-        Ok(Declared { revision, changed: true })
+        Ok((Declared { revision, changed: true }, merged))
     }
 
     /// Stores a service that was checked.

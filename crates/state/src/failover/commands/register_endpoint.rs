@@ -23,7 +23,7 @@ impl State {
         let state = self.service(id)?;
         self.check_unleased(state, &endpoint.name)?;
         let mut spec = state.spec.as_ref().clone();
-        if let Some((present, known)) = spec.endpoint(&endpoint.name) {
+        if let Some((present, _)) = spec.endpoint(&endpoint.name) {
             if present.name != *pool {
                 return Err(Rejection::NameInUse {
                     name: format!("endpoint {}", endpoint.name),
@@ -33,7 +33,7 @@ impl State {
                             .to_string(),
                 });
             }
-            if known == endpoint && !state.leased.contains_key(&endpoint.name) {
+            if state.has_registered(pool, endpoint, None) {
                 return Ok(Reply::Stored { revision: state.revision, changed: false });
             }
         }
