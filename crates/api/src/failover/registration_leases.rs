@@ -44,7 +44,11 @@ impl Registry {
         let outcome = self.0.deps.agreement.propose(proposal, call.within).await;
         let outcome = outcome.map_err(|error| self.0.unavailable(error))?;
         outcome.result.map_err(Refusal::from)?;
-        let view = self.0.latest();
+        // The client takes this as what the lease holds, and a follower may lag behind the renewal.
+        let view = match self.0.including(outcome.index).await {
+            Some(view) => view,
+            None => self.0.agreed(call.within).await?,
+        };
         let lease = view.leases.by_id.get(&id);
         Ok(pb::RenewLeaseResponse {
             index: outcome.index,
