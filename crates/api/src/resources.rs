@@ -274,8 +274,11 @@ impl ResourceService for Declarations {
         &self,
         request: Request<pb::ApplyResourceRequest>,
     ) -> Result<Response<pb::ApplyResourceResponse>, Status> {
-        let response = self.apply(self.0.call(request)?).await?;
-        Ok(at(response.index, response))
+        let call = self.0.call(request)?;
+        let may_drift = call.is_outside_sets() && !call.body.validate_only;
+        let response = self.apply(call).await?;
+        let (index, changed) = (response.index, response.changed);
+        Ok(self.0.with_drift(index, response, may_drift && changed).await)
     }
 
     async fn get_resource(
@@ -312,8 +315,11 @@ impl ResourceService for Declarations {
         let if_revision = call.body.if_revision;
         let command =
             key_of(call.body.key.clone()).map(|key| Command::DeleteResource { key, if_revision });
-        let changed = self.0.change(&call, &call.body.request_id, command).await?;
-        Ok(at(changed.index, pb::DeleteResourceResponse { index: changed.index }))
+        let index = self.0.change(&call, &call.body.request_id, command).await?.index;
+        Ok(self
+            .0
+            .with_drift(index, pb::DeleteResourceResponse { index }, call.is_outside_sets())
+            .await)
     }
 
     type WatchResourcesStream = BoxStream<'static, Result<pb::WatchResourcesResponse, Status>>;

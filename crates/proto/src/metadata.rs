@@ -22,3 +22,5 @@ pub const LEEWAY_METADATA: &str = "holdfast-leeway-ms";
 pub const STOPPED_METADATA: &str = "holdfast-monitoring-stopped";
 /// In a response, the id of the approval request that records the change as an emergency.
 pub const EMERGENCY_METADATA: &str = "holdfast-emergency-request";
+/// In a response, the `Drift` that the change caused.
+pub const DRIFT_METADATA: &str = "holdfast-drift-bin";

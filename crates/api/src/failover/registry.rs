@@ -227,8 +227,11 @@ impl RegistryService for Registry {
         &self,
         request: Request<pb::ApplyServiceRequest>,
     ) -> Result<Response<pb::ApplyServiceResponse>, Status> {
-        let response = self.apply(Call::of(request)?).await?;
-        Ok(at(response.index, response))
+        let call = Call::of(request)?;
+        let may_drift = call.is_outside_sets() && !call.body.validate_only;
+        let response = self.apply(call).await?;
+        let (index, changed) = (response.index, response.changed);
+        Ok(self.0.with_drift(index, response, may_drift && changed).await)
     }
 
     async fn get_service(
@@ -264,16 +267,22 @@ impl RegistryService for Registry {
         let if_revision = call.body.if_revision;
         let command =
             service_id(&call.body.service).map(|id| Command::DeleteService { id, if_revision });
-        let changed = self.0.change(&call, &call.body.request_id, command).await?;
-        Ok(at(changed.index, pb::DeleteServiceResponse { index: changed.index }))
+        let index = self.0.change(&call, &call.body.request_id, command).await?.index;
+        Ok(self
+            .0
+            .with_drift(index, pb::DeleteServiceResponse { index }, call.is_outside_sets())
+            .await)
     }
 
     async fn apply_zone(
         &self,
         request: Request<pb::ApplyZoneRequest>,
     ) -> Result<Response<pb::ApplyZoneResponse>, Status> {
-        let response = self.write_zone(Call::of(request)?).await?;
-        Ok(at(response.index, response))
+        let call = Call::of(request)?;
+        let may_drift = call.is_outside_sets() && !call.body.validate_only;
+        let response = self.write_zone(call).await?;
+        let (index, changed) = (response.index, response.changed);
+        Ok(self.0.with_drift(index, response, may_drift && changed).await)
     }
 
     async fn apply_large_zone(
@@ -281,8 +290,10 @@ impl RegistryService for Registry {
         request: Request<Streaming<pb::ApplyLargeZoneRequest>>,
     ) -> Result<Response<pb::ApplyZoneResponse>, Status> {
         let (call, _place) = self.gather_zone(Call::of(request)?).await?;
+        let may_drift = call.is_outside_sets() && !call.body.validate_only;
         let response = self.write_zone(call).await?;
-        Ok(at(response.index, response))
+        let (index, changed) = (response.index, response.changed);
+        Ok(self.0.with_drift(index, response, may_drift && changed).await)
     }
 
     async fn get_zone(
@@ -307,8 +318,8 @@ impl RegistryService for Registry {
     ) -> Result<Response<pb::DeleteZoneResponse>, Status> {
         let call = Call::of(request)?;
         let command = named("zone", &call.body.zone).map(|name| Command::DeleteZone { name });
-        let changed = self.0.change(&call, &call.body.request_id, command).await?;
-        Ok(at(changed.index, pb::DeleteZoneResponse { index: changed.index }))
+        let index = self.0.change(&call, &call.body.request_id, command).await?.index;
+        Ok(self.0.with_drift(index, pb::DeleteZoneResponse { index }, call.is_outside_sets()).await)
     }
 
     async fn change_zone_signing(

@@ -3,12 +3,45 @@
 use holdfast_state::Command;
 use holdfast_state::resources::revision::DeclarationKey;
 use holdfast_wire::Convert;
+use holdfast_wire::pb::metadata::DRIFT_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::drift_service_server::DriftService;
+use prost::Message as _;
+use tonic::metadata::MetadataValue;
 use tonic::{Request, Response, Status};
 
+use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
+
+impl<T> Call<T> {
+    /// Returns `true` if the request names no set, so that its change may be drift.
+    pub(crate) fn is_outside_sets(&self) -> bool {
+        self.note.owner.is_empty()
+    }
+}
+
+impl Context {
+    /// Returns the response to an apply or a deletion, with the drift that it caused.
+    ///
+    /// A follower waits until it has applied the change, but only in a group that has sets.
+    pub(crate) async fn with_drift<T>(&self, index: u64, body: T, may_drift: bool) -> Response<T> {
+        let mut response = at(index, body);
+        let has_sets = || {
+            let view = self.latest();
+            !view.owners.is_empty() || !view.drift.is_empty()
+        };
+        if may_drift
+            && has_sets()
+            && let Some(view) = self.including(index).await
+            && let Some(drift) = view.drift.values().find(|one| one.revision == index)
+        {
+            let value = MetadataValue::from_bytes(&drift.to_proto().encode_to_vec());
+            response.metadata_mut().insert_bin(DRIFT_METADATA, value);
+        }
+        response
+    }
+}
 
 /// The service.
 #[derive(Debug)]

@@ -499,3 +499,39 @@ async fn the_status_has_labels_and_lost_answers_for_whoever_asks() {
     assert_eq!((lines[0].overrides, &lines[0].details), (2, &Some(expected)));
     assert_eq!((lines[1].overrides, &lines[1].details), (0, &Some(Default::default())));
 }
+
+#[tokio::test]
+async fn the_response_to_a_change_outside_its_set_has_the_drift() {
+    use prost::Message as _;
+    use tonic::metadata::{MetadataMap, MetadataValue};
+
+    let drift = |metadata: &MetadataMap| {
+        let value = metadata.get_bin(holdfast_wire::pb::metadata::DRIFT_METADATA)?;
+        Some(pb::Drift::decode(value.to_bytes().expect("base64")).expect("a Drift"))
+    };
+    let node = Node::start().await;
+    let mut client = registry(&node).await;
+    super::access::begin(&node);
+    let note = pb::ChangeNote { owner: "git".to_owned(), ..Default::default() };
+    let mut owned = tonic::Request::new(apply(service("shop")));
+    let note = MetadataValue::from_bytes(&note.encode_to_vec());
+    owned.metadata_mut().insert_bin("holdfast-note-bin", note);
+    let applied = client.apply_service(owned).await.expect("it is possible");
+    assert_eq!(drift(applied.metadata()), None);
+
+    let delete = pb::DeleteServiceRequest {
+        request_id: id(),
+        service: "shop".to_owned(),
+        if_revision: None,
+    };
+    let deleted = client.delete_service(delete).await.expect("it is there");
+    let found = drift(deleted.metadata()).expect("it belongs to a set");
+    assert_eq!((found.resource.as_str(), found.owner.as_str()), ("service/shop", "git"));
+
+    // A dry run has the index of the deletion.
+    let dry_run = pb::ApplyServiceRequest { validate_only: true, ..apply(service("shop")) };
+    for request in [dry_run, apply(service("cart"))] {
+        let response = client.apply_service(request).await.expect("it is possible");
+        assert_eq!(drift(response.metadata()), None);
+    }
+}

@@ -10,10 +10,11 @@ use std::time::Duration;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::metadata::{
-    ABOUT_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA, GROUPS_METADATA,
-    LEEWAY_METADATA, STOPPED_METADATA,
+    ABOUT_METADATA, DECLARES_METADATA, DRIFT_METADATA, EMERGENCY_METADATA, GROUP_METADATA,
+    GROUPS_METADATA, LEEWAY_METADATA, STOPPED_METADATA,
 };
 use holdfast_wire::pb::v1 as pb;
+use prost::Message as _;
 use tokio::sync::watch;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -164,6 +165,12 @@ impl Client {
         }
         if let Some(group) = text(GROUP_METADATA) {
             self.aim.told.group.get_or_init(|| group.to_owned());
+        }
+        if let Some(bytes) =
+            metadata.get_bin(DRIFT_METADATA).and_then(|value| value.to_bytes().ok())
+            && let Ok(drift) = pb::Drift::decode(bytes)
+        {
+            self.aim.told.drift.get_or_init(|| drift);
         }
         if let Some(index) = text(STOPPED_METADATA)
             && !self.aim.warned_of_stop.swap(true, Ordering::Relaxed)

@@ -395,7 +395,7 @@ async fn delete_confirmed(args: DeleteArgs, session: &Session) -> Outcome {
     let data = json!({ "kind": kind.label(), "name": key.name.as_str(), "index": index });
     let trial = Trial::of(&client, &note).await;
     let page = history::unconfirmed::line(data, text, trial.as_ref());
-    session.finish(&page.warnings(drift::warning(&client, index).await))
+    session.finish(&page.warnings(drift::warning(&client, index)))
 }
 
 #[cfg(test)]

@@ -25,6 +25,8 @@ pub(crate) struct GroupHints {
     pub several: OnceLock<()>,
     /// Whether the command leaves out region groups, and has not said so yet.
     pub owes_warning: AtomicBool,
+    /// The drift that a change caused in the group that answered.
+    pub drift: OnceLock<holdfast_wire::pb::v1::Drift>,
 }
 
 impl GroupHints {
@@ -103,6 +105,7 @@ mod tests {
             several: OnceLock::from(()),
             owes_warning: AtomicBool::new(true),
             others: OnceLock::from(vec!["eu".to_owned(), "us".to_owned()]),
+            drift: OnceLock::new(),
         }
     }
 

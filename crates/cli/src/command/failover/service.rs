@@ -221,7 +221,7 @@ async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
     let text = format!("service {service} deleted (index {})", answer.index);
     let trial = Trial::of(&client, &args.note).await;
     let page = history::unconfirmed::line(json::of(&answer), text, trial.as_ref());
-    let warning = crate::command::resources::drift::warning(&client, answer.index).await;
+    let warning = crate::command::resources::drift::warning(&client, answer.index);
     session.finish(&page.warnings(warning))
 }
 

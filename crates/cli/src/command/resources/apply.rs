@@ -26,8 +26,8 @@ use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::Client;
+use crate::command::resources::history;
 use crate::command::resources::history::unconfirmed::Trial;
-use crate::command::resources::{drift, history};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::humanize;
@@ -162,9 +162,6 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         lints::judge_matchers(&client, &documents, &mut applied).await;
         lints::judge_journeys(&client, &documents, &mut applied).await;
     }
-    if args.owner.is_empty() && !validate_only {
-        warn_of_drift(&client, &mut applied).await;
-    }
     let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
     let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);
     let trial = match may_wait && !validate_only {
@@ -198,16 +195,6 @@ async fn able(client: Client, documents: &[Manifest]) -> Result<Client, Failure>
     });
     let needed = versions.max().unwrap_or(1);
     if needed >= RESILIENCE_TARGETS { knowing(&client, needed).await } else { Ok(client) }
-}
-
-/// Adds a warning to each document that changed a resource outside its set.
-async fn warn_of_drift(client: &Client, applied: &mut [Applied]) {
-    let id = |one: &Applied| (one.group.clone(), one.index);
-    let changes: Vec<_> = applied.iter().filter(|one| one.changed).map(id).collect();
-    let mut warnings = drift::warnings(client, &changes).await;
-    for one in applied {
-        one.warnings.extend(warnings.remove(&id(one)));
-    }
 }
 
 /// Counts warnings as errors where `--strict` says so.
@@ -282,7 +269,6 @@ pub(crate) async fn declare_if(
     let documents = std::slice::from_ref(document);
     bindings::judge(client, documents, &mut applied).await;
     lints::judge_matchers(client, documents, &mut applied).await;
-    warn_of_drift(client, &mut applied).await;
     let trial = if applied[0].changed { Trial::of(client, note).await } else { None };
     session.finish(&report::page(&applied, &[], false, trial.as_ref()))
 }
@@ -302,11 +288,8 @@ pub(crate) async fn declare_zone(
 ) -> Outcome {
     let (_, validate_only) = condition;
     let client = &client.apart().about(Some(format!("name/{}", zone.name)));
-    let mut applied = [send::zone(client, zone, 0, condition).await?];
+    let applied = [send::zone(client, zone, 0, condition).await?];
     let waits = applied[0].changed && !validate_only;
-    if waits {
-        warn_of_drift(client, &mut applied).await;
-    }
     let trial = if waits { Trial::of(client, note).await } else { None };
     session.finish(&report::page(&applied, &[], validate_only, trial.as_ref()))
 }

@@ -1,13 +1,10 @@
 //! `holdfast drift list | release`, and the warning for a change outside a resource's set.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use holdfast_state::resources::revision::DeclarationKey;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
 use crate::exit::Exit;
-use crate::failure::Failure;
 use crate::humanize;
 use crate::output::{Cell, Page, Table, json as data};
 use crate::session::{Outcome, Session};
@@ -37,7 +34,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let client = session.client()?;
     match args {
         Args::List { owner, exit_code } => {
-            let mut answer = drifted(&client).await?;
+            let mut answer =
+                rpc!(client.call("list drift"), drift.list_drift(pb::ListDriftRequest::default()))
+                    .await?;
             answer.drift.retain(|one| owner.as_ref().is_none_or(|owner| *owner == one.owner));
             session.out.page(&list_page(&answer))?;
             Ok(if exit_code && !answer.drift.is_empty() { Exit::Differs } else { Exit::Success })
@@ -51,10 +50,6 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
             session.finish(&Page::line(data::of(&answer), text))
         }
     }
-}
-
-async fn drifted(client: &Client) -> Result<pb::ListDriftResponse, Failure> {
-    rpc!(client.call("list drift"), drift.list_drift(pb::ListDriftRequest::default())).await
 }
 
 fn list_page(answer: &pb::ListDriftResponse) -> Page {
@@ -73,33 +68,12 @@ fn list_page(answer: &pb::ListDriftResponse) -> Page {
     if table.is_empty() { page.text("no drift") } else { page.table(table) }
 }
 
-/// A change: its region group, if it has one, and its log index.
-pub(crate) type ChangeId = (Option<String>, u64);
-
-/// Returns a warning for each of these changes that made a resource drift.
-///
-/// The changes are already made, so a group that does not respond only costs its warnings.
-pub(crate) async fn warnings(client: &Client, changes: &[ChangeId]) -> BTreeMap<ChangeId, String> {
-    let groups: BTreeSet<&Option<String>> = changes.iter().map(|(group, _)| group).collect();
-    let mut found = BTreeMap::new();
-    for group in groups {
-        let client = group.as_ref().map_or_else(|| client.apart(), |name| client.in_group(name));
-        for one in drifted(&client).await.unwrap_or_default().drift {
-            let (change, pb::Drift { resource, owner, .. }) = ((group.clone(), one.revision), one);
-            if changes.contains(&change) {
-                let warning = format!(
-                    "{resource} belongs to the set {owner}, whose next apply undoes this change; \
-                     make it in that set's manifests too, or run `holdfast drift release {resource}`"
-                );
-                found.insert(change, warning);
-            }
-        }
-    }
-    found
-}
-
-/// Returns the warning for the client's latest change, if it made a resource drift.
-pub(crate) async fn warning(client: &Client, index: u64) -> Option<String> {
-    let change = (client.told().group.get().cloned(), index);
-    warnings(client, &[change]).await.into_values().next()
+/// Returns a warning if the client's change at this log index made a resource drift.
+pub(crate) fn warning(client: &Client, index: u64) -> Option<String> {
+    let pb::Drift { resource, owner, .. } =
+        client.told().drift.get().filter(|drift| drift.revision == index)?;
+    Some(format!(
+        "{resource} belongs to the set {owner}, whose next apply undoes this change; \
+         make it in that set's manifests too, or run `holdfast drift release {resource}`"
+    ))
 }

@@ -17,6 +17,7 @@ use super::lints::{self, Floor};
 use super::{Applied, Condition, client_for, exported, region_with};
 use crate::client::{Client, registry, rpc};
 use crate::command::monitoring::label_values::matchers_of;
+use crate::command::resources::drift;
 use crate::failure::Failure;
 use crate::manifest::Manifest;
 use crate::progress::Progress;
@@ -180,6 +181,7 @@ async fn resource(
     };
     let mut warnings = if changed { lints::of_resource(&resource) } else { Vec::new() };
     warnings.extend(adapted);
+    warnings.extend(drift::warning(client, index));
     if changed
         && resource.spec.kind() == ResourceKind::StatusPage
         && !matchers_of(&resource.spec).is_empty()
@@ -254,6 +256,7 @@ async fn zone_alone(
             .map(|one| client.told().aim(&lints::missing_key(&zone.name, one)))
             .chain(lints::emptied(zone, answer.records_before as usize))
             .chain(lints::of_zone(zone))
+            .chain(drift::warning(client, answer.index))
             .collect(),
         dead: answer.dead_aliases,
         answers: None,
@@ -298,6 +301,7 @@ async fn service(
     warnings.extend(lints::gone(&service.id, &answer.endpoints_gone));
     warnings.extend(lints::in_clear(&service.id, &answer.secrets_in_clear));
     warnings.extend(lints::too_slow(&service.id, &answer.recovery_shortfall));
+    warnings.extend(drift::warning(client, answer.index));
     if !answer.loops_through.is_empty() {
         warnings.push(format!(
             "service {}: its endpoints lead back to it through service {}, so DNS loops when both fail over; \
