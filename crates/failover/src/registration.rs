@@ -38,6 +38,8 @@ pub struct LeasedRegistration {
     pub endpoints: Vec<PoolEndpoint>,
     /// `true` also removes the lease's other endpoints from the service.
     pub replace: bool,
+    /// Revision that the service must have.
+    pub if_revision: Option<u64>,
 }
 
 /// A lease that has not expired.

@@ -12,6 +12,7 @@
 
 mod agents;
 mod claim;
+mod fence;
 mod grant;
 mod inventory;
 mod options;
@@ -70,19 +71,17 @@ async fn run(options: &Options) -> Result<()> {
     })?;
     let mut terminate = signal(SignalKind::terminate())?;
     let readiness = Readiness::new();
-    let (inventory, _) = watch::channel(Inventory::default());
     let (reports, _) = watch::channel(Reports::new());
-    let watchers = Kind::ALL.map(|kind| watcher::follow(&client, kind, &inventory, &readiness));
     let registrar = async {
         let lease = format!("{}-{}", options.cluster, watcher::cluster_id(&client).await);
         tracing::info!(lease, "starting");
-        // A pass before the lists is safe, but would report every target as unknown.
-        let _ = tokio::time::timeout(watcher::PATIENCE, readiness.first_lists()).await;
-        let registrar = Registrar::new(options, lease, agents);
-        registrar.run(inventory.subscribe(), &reports, &readiness).await;
+        let mut registrar = Registrar::new(options, lease, agents);
+        loop {
+            reconcile(options, &client, &mut registrar, &reports, &readiness).await;
+            tracing::info!("Holdfast has changes that this process did not make; listing again");
+        }
     };
     tokio::select! {
-        _ = join_all(watchers) => {}
         () = watcher::ping(&client, &readiness) => {}
         () = registrar => {}
         () = reporter::run(&client, reports.subscribe()) => {}
@@ -91,6 +90,29 @@ async fn run(options: &Options) -> Result<()> {
         _ = tokio::signal::ctrl_c() => {}
     }
     Ok(())
+}
+
+/// Follows the cluster from an empty inventory, until the registrar needs new lists.
+async fn reconcile(
+    options: &Options,
+    client: &kube::Client,
+    registrar: &mut Registrar<'_>,
+    reports: &watch::Sender<Reports>,
+    readiness: &Readiness,
+) {
+    readiness.forget_lists();
+    let (inventory, changes) = watch::channel(Inventory::default());
+    let watchers = Kind::ALL.map(|kind| watcher::follow(client, kind, &inventory, readiness));
+    let passes = async {
+        // A pass before the lists is safe, but would report every target as unknown.
+        let patience = watcher::PATIENCE.min(options.lease / 3);
+        let _ = tokio::time::timeout(patience, readiness.first_lists()).await;
+        registrar.run(changes, reports, readiness).await;
+    };
+    tokio::select! {
+        _ = join_all(watchers) => {}
+        () = passes => {}
+    }
 }
 
 /// Returns a client of the API server. It reads rotated token and CA files by itself.

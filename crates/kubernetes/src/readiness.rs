@@ -42,6 +42,12 @@ impl Readiness {
         !self.0.borrow().contains_key(API_SERVER)
     }
 
+    /// Marks each kind as not listed yet.
+    pub(crate) fn forget_lists(&self) {
+        let starting = Kind::ALL.map(|kind| (kind.name(), STARTING.to_owned()));
+        self.0.send_modify(|problems| problems.extend(starting));
+    }
+
     /// Waits until each kind has been listed, or has failed once.
     pub(crate) async fn first_lists(&self) {
         let mut problems = self.0.subscribe();

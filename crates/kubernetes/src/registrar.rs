@@ -20,6 +20,7 @@ use tonic::{Code, Status};
 
 use crate::agents::{Agents, Group};
 use crate::claim::{Problem, Reason};
+use crate::fence::Fence;
 use crate::inventory::Inventory;
 use crate::options::Options;
 use crate::plan::{Plan, sorted};
@@ -50,16 +51,18 @@ pub(crate) struct Registrar<'a> {
     regions: Vec<String>,
     /// The services that may have endpoints of the lease. Holdfast names none after an expiry.
     occupied: BTreeSet<ServiceId>,
+    fence: Fence,
 }
 
 impl<'a> Registrar<'a> {
     pub(crate) fn new(options: &'a Options, lease: String, agents: Agents) -> Self {
         let (refusals, regions, occupied) = (Vec::new(), Vec::new(), BTreeSet::new());
-        Self { options, lease, agents, refusals, regions, occupied }
+        Self { options, lease, agents, refusals, regions, occupied, fence: Fence::default() }
     }
 
+    /// Runs passes until the inventory may be older than what Holdfast has.
     pub(crate) async fn run(
-        mut self,
+        &mut self,
         mut changes: watch::Receiver<Inventory>,
         reports: &watch::Sender<Reports>,
         readiness: &Readiness,
@@ -79,6 +82,9 @@ impl<'a> Registrar<'a> {
                 _ = join_all(renewals) => {}
             }
             sleep(SHORTEST_PAUSE).await;
+            if std::mem::take(&mut self.fence.needs_lists) {
+                return;
+            }
             let pause = LONGEST_PAUSE.min(self.options.lease / 3).saturating_sub(SHORTEST_PAUSE);
             drop(timeout(pause, changes.changed()).await);
         }
@@ -93,9 +99,8 @@ impl<'a> Registrar<'a> {
         let mut plan = Plan::new(self.options, inventory);
         let renewed = self.renew().await;
         readiness.set(HOLDFAST, renewed.as_ref().err().map(|it| it.message().to_owned()));
-        let is_current = readiness.sees_cluster();
         let observed = match renewed {
-            Ok(held) => self.reconcile(&mut plan, &held, is_current).await,
+            Ok(held) => self.reconcile(&mut plan, &held).await,
             Err(status) => {
                 let problem = Problem(Reason::Unavailable, status.message().to_owned());
                 for service in Vec::from_iter(plan.claims.keys().cloned()) {
@@ -104,7 +109,7 @@ impl<'a> Registrar<'a> {
                 BTreeMap::new()
             }
         };
-        if is_current {
+        if readiness.sees_cluster() && !self.fence.needs_lists {
             reports.send_replace(report::all(inventory, &plan, &observed));
         }
     }
@@ -133,13 +138,11 @@ impl<'a> Registrar<'a> {
     /// Updates the services that differ from the plan, and returns what was read of them.
     ///
     /// All are read before any is changed: an object that names a missing service keeps the
-    /// endpoints that it has in another. A plan that is not current changes no endpoint, because a
-    /// successor may be using the same lease.
+    /// endpoints that it has in another.
     async fn reconcile(
         &mut self,
         plan: &mut Plan<'_>,
         held: &Held,
-        is_current: bool,
     ) -> BTreeMap<ServiceId, Observed> {
         self.occupied.extend(held.keys().cloned());
         let services: BTreeSet<ServiceId> =
@@ -151,12 +154,16 @@ impl<'a> Registrar<'a> {
                 && plan.wanted(&service, &[]) == live
                 && !plan.shows_status(&service)
             {
+                self.fence.read(&service, live);
                 continue;
             }
             match self.read(&service).await {
                 Ok(entry) => {
                     plan.reject(&service, |endpoints| missing_pool(&entry, endpoints));
-                    entries.push((service, live, entry));
+                    // Unlike `live`, these include the lease's endpoints from before it expired.
+                    let own = self.own_endpoints(&entry);
+                    self.fence.read(&service, &own);
+                    entries.push((service, live, own, entry));
                 }
                 Err(problem) => {
                     self.occupied
@@ -165,12 +172,13 @@ impl<'a> Registrar<'a> {
                 }
             }
         }
+        if self.fence.needs_lists {
+            return BTreeMap::new();
+        }
         let (mut observed, mut lines) = (BTreeMap::new(), BTreeMap::new());
-        for (service, live, entry) in entries {
-            // Unlike `live`, these include the endpoints of the lease from before it expired.
-            let own = self.own_endpoints(&entry);
-            let wanted = if is_current { plan.wanted(&service, &own) } else { own.clone() };
-            if let Err(problem) = self.update(&service, wanted, own, live).await {
+        for (service, live, own, entry) in entries {
+            let wanted = plan.wanted(&service, &own);
+            if let Err(problem) = self.update(&service, entry.revision, wanted, own, live).await {
                 plan.reject(&service, |_| Some(problem.clone()));
             }
             if plan.shows_status(&service) {
@@ -186,6 +194,7 @@ impl<'a> Registrar<'a> {
     async fn update(
         &mut self,
         service: &ServiceId,
+        revision: u64,
         wanted: Vec<PoolEndpoint>,
         own: Vec<PoolEndpoint>,
         live: &[PoolEndpoint],
@@ -199,9 +208,9 @@ impl<'a> Registrar<'a> {
             return Ok(());
         }
         let can_fall_back = own != wanted && own != live;
-        let result = self.register(service, wanted).await;
+        let result = self.register(service, revision, wanted).await;
         if can_fall_back && matches!(result, Err(Problem(Reason::Refused, _))) {
-            drop(self.register(service, own).await);
+            drop(self.register(service, revision, own).await);
         }
         result
     }
@@ -253,10 +262,11 @@ impl<'a> Registrar<'a> {
         }))
     }
 
-    /// Replaces the lease's endpoints in a service in one change.
+    /// Replaces the lease's endpoints in a service in one change, if it still has this revision.
     async fn register(
         &mut self,
         service: &ServiceId,
+        revision: u64,
         endpoints: Vec<PoolEndpoint>,
     ) -> Result<(), Problem> {
         let is_same = |it: &&Refusal| it.service == *service && it.endpoints == endpoints;
@@ -270,12 +280,20 @@ impl<'a> Registrar<'a> {
             ttl_ms: millis(self.options.lease),
             endpoints: endpoints.iter().map(PoolEndpoint::to_proto).collect(),
             replace: true,
+            if_revision: Some(revision),
         };
         let send = async |channel, request| Registry::new(channel).register_leased(request).await;
-        let Err(status) = self.agents.call(Group::Of(service), message, send).await else {
-            tracing::info!(%service, endpoints = endpoints.len(), "registered");
-            return Ok(());
+        let status = match self.agents.call(Group::Of(service), message, send).await {
+            Ok(response) => {
+                tracing::info!(%service, endpoints = endpoints.len(), "registered");
+                if response.into_inner().changed {
+                    self.fence.wrote(service, endpoints);
+                }
+                return Ok(());
+            }
+            Err(status) => status,
         };
+        self.fence.needs_lists |= status.code() == Code::Aborted;
         tracing::warn!(%service, error = status.message(), "cannot register");
         let problem = problem(&status);
         if problem.0 == Reason::Refused {
@@ -302,7 +320,9 @@ fn decoded(endpoints: impl Iterator<Item = pb::PoolEndpoint>) -> Vec<PoolEndpoin
 
 fn problem(status: &Status) -> Problem {
     match status.code() {
-        Code::Unavailable => Problem(Reason::Unavailable, status.message().to_owned()),
+        Code::Unavailable | Code::Aborted => {
+            Problem(Reason::Unavailable, status.message().to_owned())
+        }
         _ => Problem(Reason::Refused, format!("Holdfast refuses: {}", status.message())),
     }
 }

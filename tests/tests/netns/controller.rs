@@ -145,8 +145,22 @@ fn the_guide_registers_a_load_balancer_and_reports_its_status() -> Result<()> {
     )?;
     await_endpoints(&cluster, &[(101, false)])?;
     eu.until(STATUS, "UP eu True True True")?;
+    does_not_undo_a_change_without_new_lists(&eu, &cluster)?;
     eu.does("kubectl -n web delete holdfastservice shop")?;
     await_endpoints(&cluster, &[])
+}
+
+/// A user removes the only endpoint, as a successor might, while the controller is cut off.
+fn does_not_undo_a_change_without_new_lists(k8s: &Kubernetes<'_>, cluster: &Cluster) -> Result<()> {
+    let list = cluster.cli(&["endpoint", "list", "shop", "-o", "json"])?.json()?;
+    let name = list["endpoints"][0]["name"].as_str().context("no endpoint")?;
+    let lines = k8s.does("wc -l < ~/controller.log")?.trim().parse::<usize>()?;
+    k8s.api_server.signal(Signal::STOP)?;
+    k8s.does(&format!("holdfast endpoint deregister shop {name} --yes"))?;
+    k8s.until(&format!("tail -n +{} ~/controller.log", lines + 1), "did not make")?;
+    ensure!(endpoints(cluster)?.is_empty(), "registered again without a list");
+    k8s.api_server.signal(Signal::CONT)?;
+    await_endpoints(cluster, &[(101, false)])
 }
 
 #[test]

@@ -29,7 +29,9 @@ impl Registry {
         let endpoints: Vec<_> = endpoints.collect::<Result<_, _>>().map_err(inside("endpoints"))?;
         self.could_join(&service, endpoints.iter().map(|one| one.endpoint.clone()).collect())?;
         let (ttl, replace) = (Duration::from_millis(body.ttl_ms), body.replace);
-        Ok(Command::RegisterLeased(LeasedRegistration { service, lease, ttl, endpoints, replace }))
+        let if_revision = body.if_revision;
+        let request = LeasedRegistration { service, lease, ttl, endpoints, replace, if_revision };
+        Ok(Command::RegisterLeased(request))
     }
 
     /// A renewal may be repeated freely, so it has no request id for the state to remember.

@@ -25,7 +25,7 @@ use crate::log::command::{Actor, ActorKind, Command, Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::deadlines::STANDSTILL;
 use crate::pipeline::{ApplyContext, Touch};
-use crate::validate::not_found;
+use crate::validate::{check_revision, not_found};
 use crate::{ServiceState, State};
 
 /// The endpoints that a registration removes, and those that it adds or replaces.
@@ -141,6 +141,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let (id, lease) = (&request.service, work.entry.actor.lease_id(&request.lease));
         let state = self.service(id)?;
+        check_revision(id, request.if_revision, state.revision)?;
         self.check_wanted(state, &lease, request)?;
         let keeps_others = !request.replace && state.leased.values().any(|holder| *holder == lease);
         let services =

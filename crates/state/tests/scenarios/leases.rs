@@ -8,7 +8,7 @@ use holdfast_state::{Command, View};
 use super::parse::{Words, endpoint, parse};
 use super::world::World;
 
-/// `lease NAME SERVICE [POOL/ENDPOINT…] [ttl=30s] [replace=no]`, or `renew NAME`.
+/// `lease NAME SERVICE [POOL/ENDPOINT…] [ttl=30s] [replace=no] [if_revision=N]`, or `renew NAME`.
 pub(crate) fn command(words: &Words) -> Command {
     let lease = parse(words.nth(0));
     if words.verb == "renew" {
@@ -24,6 +24,7 @@ pub(crate) fn command(words: &Words) -> Command {
         ttl: words.duration("ttl").unwrap_or(Duration::from_secs(30)),
         endpoints: endpoints.collect(),
         replace: words.key("replace") != Some("no"),
+        if_revision: words.number("if_revision"),
     })
 }
 
@@ -60,6 +61,18 @@ fn a_group_that_stood_still_gives_leases_a_new_term() {
         world.run("leases shop");
         assert_eq!(world.take_trace(), expected);
     }
+}
+
+#[test]
+fn a_registration_that_is_based_on_a_former_revision_changes_nothing() {
+    let mut world = world();
+    world.run("service shop pools=\"eu(10):\" ; lease k shop eu/k1");
+    let read = world.state.view().services.get(&parse("shop")).expect("it is declared").revision;
+    world.run(&format!("lease k shop eu/k2 if_revision={read}"));
+    world.run(&format!("lease k shop eu/k3 if_revision={read}"));
+    world.take_trace();
+    world.run("leases shop");
+    assert_eq!(world.take_trace(), "eu/k2 user:ann/k\n");
 }
 
 #[test]

@@ -412,7 +412,7 @@ const SHAPES: &[Shape] = shapes! {
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     LastNotice { at firing acknowledged reached }
-    LeasedRegistration { service lease ttl endpoints replace }
+    LeasedRegistration { service lease ttl endpoints replace if_revision }
     LedgerEntry [ Began Changed Levels Events Excluded { source kind span retroactive } Included { source from } ]
     LegalHold { id scope reason by at }
     Letter { number severity firing acknowledged }

@@ -133,6 +133,7 @@ async fn register(args: RegisterArgs, session: &Session) -> Outcome {
                 ttl_ms,
                 endpoints,
                 replace,
+                if_revision: None,
             };
             let pb::RegisterLeasedResponse { index, revision, changed } =
                 rpc!(client.call(what), registry.register_leased(message)).await?;

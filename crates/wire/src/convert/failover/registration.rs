@@ -24,6 +24,7 @@ message!(LeasedRegistration => internal::LeasedRegistration {
     ttl as ttl_ms: Millis,
     endpoints: List,
     replace,
+    if_revision,
 });
 
 impl Convert for RegistrationLeases {

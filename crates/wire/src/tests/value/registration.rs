@@ -9,11 +9,11 @@ pub(super) fn lease_command() -> impl Strategy<Value = Command> {
         .prop_map(|(pool, endpoint)| PoolEndpoint { pool, endpoint });
     prop_oneof![
         resource_name().prop_map(|lease| Command::RenewLease { lease }),
-        (service_id(), resource_name(), ms(), vec(member, 0..3), any::<bool>()).prop_map(
-            |(service, lease, ttl, endpoints, replace)| {
-                let request = LeasedRegistration { service, lease, ttl, endpoints, replace };
+        (service_id(), resource_name(), ms(), vec(member, 0..3), any::<(bool, Option<u64>)>())
+            .prop_map(|(service, lease, ttl, endpoints, (replace, if_revision))| {
+                let request =
+                    LeasedRegistration { service, lease, ttl, endpoints, replace, if_revision };
                 Command::RegisterLeased(request)
-            }
-        ),
+            }),
     ]
 }
