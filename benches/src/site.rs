@@ -70,8 +70,10 @@ pub(crate) async fn start(name: &str, listen: &[SocketAddr], dir: &Path) -> Resu
     std::fs::write(&log, b"")?;
     let listen: Vec<String> = listen.iter().map(ToString::to_string).collect();
     let own = std::env::current_exe()?;
+    // The length of one argument is limited.
+    let add = |launch: Launch, some: &[String]| launch.arg("--listen").arg(some.join(","));
     let mut site =
-        Launch::new(name, own, &log).args(&["site", "--listen", &listen.join(",")]).start()?;
+        listen.chunks(1000).fold(Launch::new(name, own, &log).arg("site"), add).start()?;
     let ready = async || std::fs::read_to_string(&log).is_ok_and(|log| log.contains("ready"));
     site.ready(Duration::from_secs(5), ready).await?;
     Ok(site)

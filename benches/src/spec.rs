@@ -91,6 +91,12 @@ pub(crate) fn tcp(probing: Probing) -> pb::Check {
     check("tcp", probing, pb::check::Kind::Tcp(pb::TcpCheck::default()))
 }
 
+/// Varies the thresholds of a check by a service's number, so that services at one address share no probes.
+pub(crate) fn unshared(check: pb::Check, number: u32) -> pb::Check {
+    let timeout_ms = check.timeout_ms - u64::from(number / 64);
+    pb::Check { fall: check.fall + number % 64, timeout_ms, ..check }
+}
+
 /// A heartbeat check that does not fall silent during a benchmark.
 pub(crate) fn heartbeat() -> pb::Check {
     let probing = Probing {

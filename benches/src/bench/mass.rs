@@ -1,30 +1,35 @@
 //! Thousands of services with two pools each; the region that holds every preferred pool dies in one moment.
 //!
-//! The endpoints share a few real listeners on loopback addresses, so that descriptors stay bounded. [`moments`] says how
-//! each moment of a failover is found.
+//! The endpoints share a few listeners on loopback addresses, or each has its own. [`moments`] says how each moment of a
+//! failover is found. The event's CPU time is that of all agents, from the fault until one interval after the last answer
+//! has moved, so that it includes the reports of the slowest observer.
 
 mod moments;
 
 use std::net::{Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result, ensure};
 use hickory_proto::rr::Name;
 use holdfast_wire::pb::v1 as pb;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use self::moments::{Move, Sight};
+use super::probes::allow_connections;
 use crate::ask::Asker;
 use crate::cluster::{Cluster, Shape};
-use crate::process::resident_mib;
+use crate::process::{cpu_us, resident_mib};
 use crate::report::{Bound, Report};
 use crate::spec::{self, Probing, v4};
 use crate::stat::{Series, ms};
 use crate::{Setup, port, site, wall};
 
-/// Listeners of each region.
-const LISTENERS: u8 = 32;
+/// Listeners of each region, if services share them.
+pub(super) const LISTENERS: usize = 32;
+/// The most listeners of a region.
+const MAX_LISTENERS: usize = 30_000;
 /// Declarations under way at once.
 const DECLARERS: usize = 16;
 /// Everything must have been declared, judged and moved by then.
@@ -42,11 +47,59 @@ pub(crate) struct Args {
     /// The gap between probes while an observer makes up its mind.
     #[arg(long, default_value = "100ms", value_parser = super::duration)]
     confirm: Duration,
+    /// Give each endpoint its own address, so that no probe is shared.
+    #[arg(long)]
+    distinct: bool,
+    /// An earlier holdfast binary that goes through the same event afterwards.
+    #[arg(long, value_name = "FILE")]
+    baseline: Option<PathBuf>,
 }
 
 /// Measures.
 pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
-    let (a, b) = regions()?;
+    if let Some(binary) = &args.baseline {
+        ensure!(binary.is_file(), "--baseline: there is no file {}", binary.display());
+    }
+    if args.distinct {
+        ensure!(args.services <= MAX_LISTENERS, "--distinct allows {MAX_LISTENERS} services");
+        allow_connections(args.services as u64)?;
+    }
+    let mut report = Report::new("mass");
+    report.number("services", args.services as f64);
+    report.number("addresses_a_region", args.listeners() as f64);
+    report.number("interval_ms", ms(args.interval));
+    let ours = event(args, setup, Some(&mut report)).await?;
+    report.headline("event_cpu_ms", ours.cpu_ms);
+    report.number("event_ms", ours.wall_ms);
+    if let Some(binary) = args.baseline.clone() {
+        let setup = Setup { binary, ..setup.clone() };
+        let theirs = event(args, &setup, None).await.context("the baseline")?;
+        let ratio = ours.cpu_ms / theirs.cpu_ms;
+        report.number("baseline_event_cpu_ms", theirs.cpu_ms);
+        report.number("baseline_event_ms", theirs.wall_ms);
+        report.headline("event_cpu_to_baseline", ratio);
+        report.goal("CPU time of the event, to the baseline", Bound::AtMost(0.333), ratio);
+    }
+    Ok(report)
+}
+
+impl Args {
+    fn listeners(&self) -> usize {
+        if self.distinct { self.services } else { LISTENERS }
+    }
+}
+
+/// What an event cost.
+#[derive(Debug)]
+struct Cost {
+    cpu_ms: f64,
+    /// From the fault until every name was seen to have moved.
+    wall_ms: f64,
+}
+
+/// Kills the region under a new cluster. With a report, adds the moments and the memory to it.
+async fn event(args: &Args, setup: &Setup, report: Option<&mut Report>) -> Result<Cost> {
+    let (a, b) = regions(args.listeners())?;
     let cluster = Cluster::start(setup, &Shape::three()).await?;
     let region_a = site::start("region-a", &a, cluster.dir()).await?;
     let _region_b = site::start("region-b", &b, cluster.dir()).await?;
@@ -64,7 +117,8 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
 
     let before = cluster.api.audit_length().await?;
     let watches = moments::watch(&cluster, &names, &b);
-    let fault_ms = ms(wall::now());
+    let cpu_ms = || cluster.pids().into_iter().map(cpu_us).sum::<f64>() / 1000.0;
+    let (cpu_before, fault_ms) = (cpu_ms(), ms(wall::now()));
     eprintln!("the region dies");
     region_a.kill();
     let mut sights = Vec::new();
@@ -72,20 +126,20 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         sights.push(watch.await??);
     }
     eprintln!("all moved");
+    let wall_ms = ms(wall::now()) - fault_ms;
+    sleep(args.interval).await;
+    let cost = Cost { cpu_ms: cpu_ms() - cpu_before, wall_ms };
+    let Some(report) = report else { return Ok(cost) };
     let peaks = memory(&cluster)?;
     let moves = moments::moves(&cluster.api, before, args.services).await?;
-
-    let mut report = Report::new("mass");
-    report.number("services", args.services as f64);
-    report.number("interval_ms", ms(args.interval));
     report.number("declared_and_judged_ms", ms(declared));
-    tell(&mut report, fault_ms, &moves, &sights)?;
+    tell(report, fault_ms, &moves, &sights)?;
     report.series("rss_before_mib", &Series::of(calm));
     for (agent, (now, peak)) in cluster.agents.iter().zip(peaks) {
         report.number(&format!("rss_mib_{}", agent.name), now);
         report.number(&format!("rss_peak_mib_{}", agent.name), peak);
     }
-    Ok(report)
+    Ok(cost)
 }
 
 /// Reports the times between the moments. Each name says its two.
@@ -116,9 +170,10 @@ fn tell(report: &mut Report, fault_ms: f64, moves: &[Move], sights: &[Sight]) ->
 }
 
 /// The listeners of the two regions, all on one port.
-pub(super) fn regions() -> Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
+pub(super) fn regions(listeners: usize) -> Result<(Vec<SocketAddr>, Vec<SocketAddr>)> {
     let hosts = |region: u8| {
-        (1..=LISTENERS).map(|host| Ipv4Addr::new(127, region, 0, host)).collect::<Vec<_>>()
+        let host = |n: usize| Ipv4Addr::new(127, region, (n / 250) as u8, (n % 250) as u8 + 1);
+        (0..listeners).map(host).collect::<Vec<_>>()
     };
     let (a, b) = (hosts(1), hosts(2));
     let port = port::common(&[a.clone(), b.clone()].concat())?;

@@ -82,7 +82,7 @@ async fn take_calls(listener: &TcpListener) -> Result<Vec<Duration>> {
 
 /// Measures the time from the request until every agent answers every service from the other region.
 pub(crate) async fn evacuate(args: &EvacuateArgs, setup: &Setup) -> Result<Report> {
-    let ((a, b), services) = (mass::regions()?, usize::from(args.services));
+    let ((a, b), services) = (mass::regions(mass::LISTENERS)?, usize::from(args.services));
     let cluster = Cluster::start(setup, &Shape::three()).await?;
     let _region_a = site::start("region-a", &a, cluster.dir()).await?;
     let _region_b = site::start("region-b", &b, cluster.dir()).await?;

@@ -115,7 +115,7 @@ pub(super) fn service(
     probing: Probing,
     reuses: bool,
 ) -> pb::Service {
-    let mut check = spec::http(probing);
+    let mut check = spec::unshared(spec::http(probing), number as u32);
     if let Some(pb::check::Kind::Http(http)) = &mut check.kind {
         (http.host, http.reuse_connection) = (Some(spec::ZONE.into()), reuses);
     }

@@ -2,7 +2,8 @@
 //!
 //! The phase spreads an agent's targets over the interval. A target's observers are staggered by
 //! wall clock; an agent that is not yet admitted uses its own phase. Nothing is random, so
-//! simulations are reproducible.
+//! simulations are reproducible. Targets with identical probes derive both from that identity
+//! instead, so they are due together.
 
 use std::time::Duration;
 
@@ -32,15 +33,27 @@ pub(crate) struct Cadence {
     interval: Duration,
     /// The turn, with the spread of the target.
     turn: Option<(ObserverPhase, u64)>,
+    /// Replaces the seed and the spread on a grid that targets share.
+    shared_seed: Option<u64>,
 }
 
 impl Cadence {
     pub(crate) fn new(origin: Instant, seed: u64, interval: Duration) -> Self {
-        Self { origin, seed, interval: interval.max(Duration::from_millis(1)), turn: None }
+        let interval = interval.max(Duration::from_millis(1));
+        Self { origin, seed, interval, turn: None, shared_seed: None }
     }
 
     pub(crate) fn retuned(self, interval: Duration) -> Self {
-        Self { turn: self.turn, ..Self::new(self.origin, self.seed, interval) }
+        Self { interval: interval.max(Duration::from_millis(1)), ..self }
+    }
+
+    /// The same rate, on the grid of all targets with this seed.
+    pub(crate) fn shared(self, shared_seed: Option<u64>) -> Self {
+        Self { shared_seed, ..self }
+    }
+
+    fn grid_seed(&self) -> u64 {
+        self.shared_seed.unwrap_or(self.seed)
     }
 
     /// The same rate, at this agent's turn for the target.
@@ -50,7 +63,8 @@ impl Cadence {
 
     /// The time from the origin to the first point of the grid.
     fn phase(&self) -> Duration {
-        let Some((turn, spread)) = self.turn else { return part(self.seed, self.interval) };
+        let Some((turn, spread)) = self.turn else { return part(self.grid_seed(), self.interval) };
+        let spread = self.shared_seed.unwrap_or(spread);
         let past = part(nanos(Duration::from_millis(turn.origin.0)), self.interval);
         let phase = turn.stagger.phase(spread, self.interval) + self.interval - past;
         part(nanos(phase), self.interval)
@@ -67,7 +81,8 @@ impl Cadence {
         let elapsed = now.saturating_duration_since(self.origin);
         let interval = nanos(self.interval);
         let turn = elapsed.checked_sub(phase).map_or(0, |past| nanos(past) / interval + 1);
-        let jitter = Duration::from_nanos(mix(self.seed ^ turn) % (interval / JITTER).max(1));
+        let jitter =
+            Duration::from_nanos(mix(self.grid_seed() ^ turn) % (interval / JITTER).max(1));
         self.origin + phase + Duration::from_nanos(interval.saturating_mul(turn)) + jitter
     }
 

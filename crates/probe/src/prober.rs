@@ -27,6 +27,7 @@ use crate::connect::no_address;
 use crate::connection_pool::ConnectionPool;
 use crate::cpu_starvation::{Pace, Watch};
 use crate::expect::Patterns;
+use crate::identity::ProbeIdentity;
 use crate::kind;
 use crate::kind::command::{AllowedCommands, ProbeCommands};
 use crate::kind::domain::Documents;
@@ -69,6 +70,11 @@ pub trait Prober: Send + Sync + 'static {
     /// Returns the present addresses of a host name; none if it cannot be resolved now.
     fn resolve<'a>(&'a self, _name: &'a DnsName) -> BoxFuture<'a, Vec<IpAddr>> {
         Box::pin(std::future::ready(Vec::new()))
+    }
+
+    /// Returns a value that is equal for probes that one probe can replace; `None` if there are no such.
+    fn identity(&self, _spec: &ProbeSpec) -> Option<ProbeIdentity> {
+        None
     }
 
     /// Waits for what probes have left to do, which is the cleanup of transactions.
@@ -256,6 +262,10 @@ impl Prober for NetProber {
             });
         }
         async move { self.run(&spec, false).await.sample }.boxed()
+    }
+
+    fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
+        ProbeIdentity::of(spec)
     }
 
     fn finish(&self) -> BoxFuture<'_, ()> {

@@ -11,9 +11,9 @@
 //! paused runtime drives it deterministically.
 //!
 //! Waking up costs more than a probe does. So while many rounds are due together, they begin [`GATHER`] apart, and
-//! the light ones share a task (`batch`).
+//! the light ones share a task (`batch`). Targets with identical probes share a round (`shared_rounds`).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -42,6 +42,7 @@ use crate::metrics;
 use crate::probe_queue::{Change, ProbeQueue, Services, SlotId, Vantage};
 use crate::prober::Prober;
 use crate::sentinels::{NoSentinels, SentinelSilence, Sentinels};
+use crate::shared_rounds::StartingRounds;
 use crate::slot::Slot;
 
 /// The bounds of a scheduler.
@@ -134,6 +135,8 @@ pub struct Scheduler {
     next_look: Option<Instant>,
     running: JoinSet<Done>,
     batches: Batches<Done>,
+    /// The other targets that a round under way serves, by the target that runs it.
+    sharers: HashMap<SlotId, Vec<SlotId>>,
     /// No round begins before this.
     gathers_until: Instant,
     hosts: BTreeMap<Address, Arc<ConcurrencyLimit>>,
@@ -177,6 +180,7 @@ impl Scheduler {
             next_look: None,
             running: JoinSet::new(),
             batches: Batches::new(),
+            sharers: HashMap::new(),
             gathers_until: Instant::now(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
@@ -294,7 +298,13 @@ impl Scheduler {
 
     fn start_due(&mut self, means: &Arc<AttemptContext>) {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
+        let mut starting = StartingRounds::default();
         while let Some((id, slot)) = self.board.take_due(now) {
+            slot.identify(&*self.prober);
+            if let Some(runner) = starting.join(id, slot) {
+                self.sharers.entry(runner).or_default().push(id);
+                continue;
+            }
             let spec = slot.spec.clone();
             let new_gate = || Arc::new(ConcurrencyLimit::new(self.config.per_host));
             let of_host = || {
@@ -327,9 +337,13 @@ impl Scheduler {
 
     fn hint_overdue(&self) {
         for target in self.overdue.take() {
-            let slot = self.board.id_of(&target).and_then(|id| self.board.slot(id));
-            if !self.masking && slot.is_some_and(|slot| slot.spec.check.is_required()) {
-                self.digest.suspect(target);
+            let Some(runner) = self.board.id_of(&target).filter(|_| !self.masking) else {
+                continue;
+            };
+            let sharers = self.sharers.get(&runner).into_iter().flatten().copied();
+            let slots = std::iter::once(runner).chain(sharers).filter_map(|id| self.board.slot(id));
+            for slot in slots.filter(|slot| slot.spec.check.is_required()) {
+                self.digest.suspect(slot.target.clone());
             }
         }
     }
@@ -345,8 +359,16 @@ impl Scheduler {
         if let Some(why) = done.turned_away {
             self.warn_of_limit(why);
         }
-        let Some(slot) = self.board.slot_mut(done.id) else { return };
-        let now = Instant::now();
+        let (sharers, now) = (self.sharers.remove(&done.id).unwrap_or_default(), Instant::now());
+        self.record(done.id, done, now);
+        for id in &sharers {
+            self.record(*id, done, now);
+        }
+    }
+
+    /// Gives the samples of a round to one of the targets that it served.
+    fn record(&mut self, id: SlotId, done: &Done, now: Instant) {
+        let Some(slot) = self.board.slot_mut(id) else { return };
         let proven = slot.is_proven();
         let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.observation());
         let recorded = slot.record(done, now);
@@ -360,7 +382,7 @@ impl Scheduler {
             history.record(start.wall, sample.latency);
             self.note_pass(start.at);
         }
-        self.board.put_back(done.id);
+        self.board.put_back(id);
         if let Some(state) = recorded.changed {
             tracing::debug!(%target, state = state.label(), "check result changed");
             self.next_look = Some(now);
@@ -372,7 +394,7 @@ impl Scheduler {
             self.next_look = Some(now);
         }
         if !is_known {
-            self.publish(done.id);
+            self.publish(id);
         }
         if recorded.suspect && is_required && !done.was_overdue && !self.masking {
             self.digest.suspect(target);
@@ -380,12 +402,12 @@ impl Scheduler {
     }
 
     fn burst(&mut self) {
+        let now = Instant::now();
         for target in self.confirms.take() {
             let Some(id) = self.board.id_of(&target) else { continue };
             if self.board.slot(id).is_some_and(Slot::is_bursting) {
                 continue;
             }
-            let now = Instant::now();
             self.board.requeue(id, |slot| {
                 slot.confirm();
                 slot.due = slot.due.min(now);

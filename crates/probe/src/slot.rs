@@ -18,7 +18,8 @@ use crate::cadence::{Cadence, ObserverPhase};
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank};
 use crate::digest::LatencyHistory;
 use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
-use crate::prober::ProbeSpec;
+use crate::identity::ProbeIdentity;
+use crate::prober::{ProbeSpec, Prober};
 use crate::sentinels::SentinelSilence;
 
 /// The failures after a sentinel's answer that prove a fault of the endpoint.
@@ -68,6 +69,9 @@ pub(crate) struct Slot {
     pub(crate) target: Target,
     /// What its probes ask, which the round under way shares.
     pub(crate) spec: Arc<ProbeSpec>,
+    identity: Option<ProbeIdentity>,
+    /// True if `identity` is that of the present `spec`.
+    is_identified: bool,
     /// The gate of its host, from its first probe on.
     pub(crate) gate: Option<Arc<ConcurrencyLimit>>,
     /// Its recent latencies, from the first probe that passes.
@@ -115,6 +119,8 @@ impl Slot {
             fingerprint: asked.fingerprint,
             spec: asked.into_probe(&target),
             target,
+            identity: None,
+            is_identified: false,
             gate: None,
             latencies: None,
             lane: Lane::Quick,
@@ -156,7 +162,20 @@ impl Slot {
             self.fingerprint = asked.fingerprint;
         }
         self.spec = asked.into_probe(&self.target);
+        self.is_identified = false;
         changed
+    }
+
+    /// Finds the identity of its probes, and adopts the schedule of all targets with that identity.
+    pub(crate) fn identify(&mut self, prober: &dyn Prober) {
+        if !std::mem::replace(&mut self.is_identified, true) {
+            self.identity = prober.identity(&self.spec);
+            self.rhythm = self.rhythm.shared(self.identity.map(ProbeIdentity::seed));
+        }
+    }
+
+    pub(crate) fn identity(&self) -> Option<ProbeIdentity> {
+        self.identity
     }
 
     /// Probes at this turn, from the probe after the next one on.

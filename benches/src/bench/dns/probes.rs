@@ -131,7 +131,8 @@ fn services(endpoints: u32, at: &[SocketAddr], check: &pb::Check) -> Vec<pb::Ser
     let service = |first: u32| {
         let last = (first + EACH).min(endpoints);
         let pools = vec![spec::pool("a", 10, (first..last).map(endpoint).collect())];
-        spec::service(&format!("{PREFIX}{first:05}"), pools, check.clone())
+        let check = spec::unshared(check.clone(), first / EACH);
+        spec::service(&format!("{PREFIX}{first:05}"), pools, check)
     };
     (0..endpoints).step_by(EACH as usize).map(service).collect()
 }

@@ -8,7 +8,7 @@ use holdfast_failover::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_notify::Delivery;
 use holdfast_ops::resource::secret_context::stored_contexts;
 use holdfast_ops::resource::{ResourceKey, ResourceSpec};
-use holdfast_probe::{ProbeSpec, Prober};
+use holdfast_probe::{ProbeIdentity, ProbeSpec, Prober};
 use holdfast_seal::{SealingKeys, change_secrets, check_context, has_sealed};
 
 /// A prober that gets checks with their secrets in clear.
@@ -23,6 +23,11 @@ impl Prober for UnsealingProber {
         name: &'a holdfast_types::DnsName,
     ) -> BoxFuture<'a, Vec<std::net::IpAddr>> {
         self.prober.resolve(name)
+    }
+
+    /// A sealed secret opens only for its own service, so its probes are not shared.
+    fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
+        self.prober.identity(spec).filter(|_| !has_sealed(&spec.check.kind))
     }
 
     fn finish(&self) -> BoxFuture<'_, ()> {

@@ -105,6 +105,10 @@ impl Prober for PartitionedNetwork {
         self.prober.resolve(name)
     }
 
+    fn identity(&self, spec: &ProbeSpec) -> Option<holdfast_probe::ProbeIdentity> {
+        self.prober.identity(spec)
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let port = spec.endpoint.port;
         if !matches!(spec.endpoint.address, Address::Ip(ip) if self.barrier.bars((ip, port).into()))

@@ -7,6 +7,7 @@ mod drill;
 mod hanging;
 mod overdue;
 mod selection;
+mod sharing;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -21,8 +22,8 @@ use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_failover::status::{Agent, CheckStatus, EndpointStatus, ServiceStatus};
 use holdfast_failover::ttl::Ttl;
 use holdfast_probe::{
-    ConfirmHandle, Digest, ProbeSpec, Prober, Scheduler, SchedulerConfig, SentinelSilence,
-    Sentinels,
+    ConfirmHandle, Digest, ProbeIdentity, ProbeSpec, Prober, Scheduler, SchedulerConfig,
+    SentinelSilence, Sentinels,
 };
 use holdfast_state::view::View;
 use holdfast_types::spec::{
@@ -57,6 +58,8 @@ struct Script {
     probes: Mutex<Vec<(Instant, Arc<ProbeSpec>)>>,
     active: AtomicUsize,
     most_active: AtomicUsize,
+    /// Whether identical probes are shared.
+    shares: AtomicBool,
 }
 
 impl Script {
@@ -96,6 +99,10 @@ impl Drop for Open<'_> {
 }
 
 impl Prober for Script {
+    fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
+        ProbeIdentity::of(spec).filter(|_| self.shares.load(Ordering::Relaxed))
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         async move {
             let started = Instant::now();

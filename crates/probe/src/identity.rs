@@ -1,0 +1,65 @@
+//! Decides which targets have identical probes, so that one probe can serve them all.
+//!
+//! Targets with the same identity get the same schedule. Those that are then due together share a
+//! round, and each records its samples in its own sampler.
+
+use holdfast_types::spec::{Check, CheckKind, Endpoint};
+use sha2::{Digest as _, Sha256};
+
+use crate::prober::ProbeSpec;
+
+/// A hash of everything that determines the result and the timing of a probe.
+///
+/// All observers compute the same value, so they still take turns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ProbeIdentity([u8; 16]);
+
+impl ProbeIdentity {
+    /// Returns the identity of a probe; `None` if it must not be shared.
+    pub fn of(spec: &ProbeSpec) -> Option<Self> {
+        // No `..` in these patterns: a new field has to be classified here.
+        let ProbeSpec { target, service, endpoint, needs_ipv4, check, timeout: _ } = spec;
+        let Endpoint { address, port, probe, name: _, weight: _ } = endpoint;
+        let Check {
+            kind,
+            interval,
+            timeout,
+            fall,
+            confirm,
+            latency_factor,
+            name: _,
+            rise: _,
+            effect: _,
+            address: _,
+            weight_percent: _,
+        } = check;
+        if kind.has_side_effects() || latency_factor.is_some() {
+            return None;
+        }
+        let sends_service_name = match kind {
+            CheckKind::Http(http) => http.tls.is_some() || http.follow_redirects > 0,
+            CheckKind::Grpc(_) | CheckKind::Tls(_) => true,
+            CheckKind::Tcp(_)
+            | CheckKind::Database(_)
+            | CheckKind::Dns(_)
+            | CheckKind::Icmp(_)
+            | CheckKind::Udp(_) => kind.tls().is_some(),
+            CheckKind::Promql(_)
+            | CheckKind::Command(_)
+            | CheckKind::Transaction(_)
+            | CheckKind::Domain(_)
+            | CheckKind::Heartbeat(_) => return None,
+        };
+        let names = (target.service.namespace(), sends_service_name.then_some(service));
+        let destination = (address, port, probe, needs_ipv4);
+        let timing = (interval, timeout, fall, confirm);
+        let hash: [u8; 32] =
+            Sha256::digest(format!("{:?}", (names, destination, kind, timing))).into();
+        Some(Self(std::array::from_fn(|place| hash[place])))
+    }
+
+    /// Returns the number from which the schedule's phase and jitter are derived.
+    pub(crate) fn seed(self) -> u64 {
+        u64::from_be_bytes(std::array::from_fn(|place| self.0[place]))
+    }
+}
