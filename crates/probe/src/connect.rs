@@ -193,7 +193,7 @@ fn gravest(stops: Vec<Stop>) -> Stop {
     gravest.unwrap_or_else(|| abstained(AbstentionKind::NoRoute, "there is no address to try"))
 }
 
-async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
+pub(crate) async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
     let begun = begin(address, |_| Ok(())).map_err(|error| refused_here(&error, address))?;
     established(begun).await.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
 }

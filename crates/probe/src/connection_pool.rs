@@ -1,6 +1,7 @@
 //! The connections that checks with `reuse_connection` keep between their probes: one for each target.
 //!
 //! A probe takes its connection out, and only one that passes puts it back. So probes that overlap never share one.
+//! With `watch_connection`, the watch takes it out instead (`connection_watch`).
 //!
 //! Invariants:
 //!
@@ -80,9 +81,14 @@ impl ConnectionPool {
 
     /// Takes the connection of a target, if it is young, idle, and of these terms.
     pub(crate) fn take(&self, target: &Target, terms: Option<u64>) -> Option<IdleConnection> {
-        let (mut spare, _) = self.lock().spares.remove(target)?;
+        let (mut spare, _) = self.remove(target)?;
         let fits = spare.origin.terms == terms && spare.origin.at.elapsed() < LIFETIME;
         (fits && spare.line.is_idle()).then_some(spare)
+    }
+
+    /// Takes the connection of a target in any state, with its share of the descriptors.
+    pub(crate) fn remove(&self, target: &Target) -> Option<(IdleConnection, OwnedSemaphorePermit)> {
+        self.lock().spares.remove(target)
     }
 
     /// Keeps a connection for the next probe of a target, if there is room.
@@ -95,7 +101,7 @@ impl ConnectionPool {
             if !std::mem::replace(&mut state.has_warned, true) {
                 tracing::warn!(
                     kept = state.spares.len(),
-                    "some checks cannot reuse their connections; raise the limit of open files"
+                    "some checks cannot reuse or watch their connections; raise the limit of open files"
                 );
             }
             return;

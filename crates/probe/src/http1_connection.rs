@@ -27,6 +27,8 @@ use crate::trace::{Awaited, Step, Trace};
 
 /// Reading ends here after so many bytes, and hyper goes on.
 const LONGEST: usize = 8 * 1024;
+/// The most bytes that are discarded while waiting for a connection to close.
+const MAX_DISCARDED: usize = 64 * 1024;
 /// The least room for one read.
 const ROOM: usize = 1024;
 
@@ -138,6 +140,17 @@ impl Line {
             );
         self.bytes.clear();
         is_idle
+    }
+
+    /// Waits until the server closes the connection. Returns `false` if it sends too much before that.
+    pub(crate) async fn closed(mut self) -> bool {
+        let mut discarded = 0;
+        while discarded <= MAX_DISCARDED {
+            self.bytes.clear();
+            let Ok(count @ 1..) = self.fill().await else { return true };
+            discarded += count;
+        }
+        false
     }
 
     async fn fill(&mut self) -> io::Result<usize> {

@@ -25,6 +25,7 @@ mod charset;
 mod concurrency_limit;
 mod connect;
 mod connection_pool;
+mod connection_watch;
 mod cpu_starvation;
 mod descriptors;
 mod dialogue;

@@ -18,13 +18,14 @@ use holdfast_failover::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Sample,
 };
 use holdfast_types::seam::Clock;
-use holdfast_types::spec::{Address, Check, CheckKind, Endpoint};
+use holdfast_types::spec::{Address, Check, CheckKind, Endpoint, HttpCheck};
 use holdfast_types::{DnsName, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
 use crate::baseline::Baselines;
 use crate::connect::no_address;
-use crate::connection_pool::ConnectionPool;
+use crate::connection_pool::{ConnectionPool, LIFETIME};
+use crate::connection_watch::Reconnects;
 use crate::cpu_starvation::{Pace, Watch};
 use crate::expect::Patterns;
 use crate::identity::ProbeIdentity;
@@ -60,6 +61,15 @@ impl ProbeSpec {
     pub(crate) fn service_name(&self) -> Option<&DnsName> {
         Some(&self.service).filter(|name| !holdfast_types::spec::ServiceDns::is_placeholder(name))
     }
+
+    pub(crate) fn watches_connection(&self) -> bool {
+        matches!(&self.check.kind, CheckKind::Http(http) if http.watch_connection)
+    }
+
+    /// Returns `true` if the connection of a passing request stays open, to be reused or watched.
+    pub(crate) fn keeps_connection(&self, request: &HttpCheck) -> bool {
+        request.watch_connection || request.reuse_connection && self.check.interval < LIFETIME
+    }
 }
 
 /// Carries out probes, over the network or in a simulation.
@@ -72,9 +82,14 @@ pub trait Prober: Send + Sync + 'static {
         Box::pin(std::future::ready(Vec::new()))
     }
 
-    /// Returns a value that is equal for probes that one probe can replace; `None` if there are no such.
+    /// Returns a value that is equal for identical probes; `None` if the probe must not be shared.
     fn identity(&self, _spec: &ProbeSpec) -> Option<ProbeIdentity> {
         None
+    }
+
+    /// Holds the connection of a target's last passing probe. Returns `true` at a hint that its server is gone.
+    fn watch<'a>(&'a self, _target: &'a Target) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(false))
     }
 
     /// Waits for what probes have left to do, which is the cleanup of transactions.
@@ -103,6 +118,7 @@ pub struct NetProber {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) rdap: Arc<Documents>,
     pub(crate) cleanups: Arc<Cleanups>,
+    reconnects: Arc<Reconnects>,
     baselines: Arc<Baselines>,
     pace: Arc<Pace>,
     clock: WallClock,
@@ -136,6 +152,7 @@ impl NetProber {
             tokens: Arc::default(),
             rdap: Arc::default(),
             cleanups: Arc::default(),
+            reconnects: Arc::default(),
             baselines: Arc::default(),
             pace: Arc::default(),
             clock: WallClock(clock),
@@ -266,6 +283,10 @@ impl Prober for NetProber {
 
     fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
         ProbeIdentity::of(spec)
+    }
+
+    fn watch<'a>(&'a self, target: &'a Target) -> BoxFuture<'a, bool> {
+        Box::pin(self.reconnects.watch(&self.spares, target))
     }
 
     fn finish(&self) -> BoxFuture<'_, ()> {

@@ -35,6 +35,7 @@ use tokio_util::sync::CancellationToken;
 use crate::attempt::{Attempt, AttemptContext, Done};
 use crate::batch::Batches;
 use crate::concurrency_limit::ConcurrencyLimit;
+use crate::connection_watch::WatchGuard;
 use crate::descriptors::Descriptors;
 use crate::digest::Digest;
 use crate::drill_fault::FaultTracker;
@@ -137,6 +138,8 @@ pub struct Scheduler {
     batches: Batches<Done>,
     /// The other targets that a round under way serves, by the target that runs it.
     sharers: HashMap<SlotId, Vec<SlotId>>,
+    /// At most one watch for each target. Each ends with the targets that have a hint.
+    watches: JoinSet<Vec<SlotId>>,
     /// No round begins before this.
     gathers_until: Instant,
     hosts: BTreeMap<Address, Arc<ConcurrencyLimit>>,
@@ -181,6 +184,7 @@ impl Scheduler {
             running: JoinSet::new(),
             batches: Batches::new(),
             sharers: HashMap::new(),
+            watches: JoinSet::new(),
             gathers_until: Instant::now(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
@@ -252,6 +256,7 @@ impl Scheduler {
                     // Panics are caught inside; a task is cancelled only when the scheduler ends.
                     Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
                     ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
+                    Some(hinted) = self.watches.join_next() => self.take_hints(hinted.unwrap_or_default()),
                     Some(latest) = views.next() => self.reconcile(&*latest),
                     () = confirms.0.news.notified() => self.burst(),
                     () = overdue.0.news.notified() => self.hint_overdue(),
@@ -261,6 +266,7 @@ impl Scheduler {
             }
             self.running.shutdown().await;
             self.batches.shutdown().await;
+            self.watches.shutdown().await;
             let _ = tokio::time::timeout(LAST_CLEANUPS, self.prober.finish()).await;
         })
     }
@@ -300,6 +306,7 @@ impl Scheduler {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
         let mut starting = StartingRounds::default();
         while let Some((id, slot)) = self.board.take_due(now) {
+            drop(slot.watch.take());
             slot.identify(&*self.prober);
             if let Some(runner) = starting.join(id, slot) {
                 self.sharers.entry(runner).or_default().push(id);
@@ -363,6 +370,27 @@ impl Scheduler {
         self.record(done.id, done, now);
         for id in &sharers {
             self.record(*id, done, now);
+        }
+        self.watch_connection(done, sharers);
+    }
+
+    /// Watches the connection of a round that passed, for all targets that the round served.
+    fn watch_connection(&mut self, done: &Done, mut served: Vec<SlotId>) {
+        let passed = done.real_samples().iter().any(|(sample, _)| sample.finding == Finding::Pass);
+        let slot = self.board.slot_mut(done.id);
+        let Some(slot) = slot.filter(|slot| passed && slot.spec.watches_connection()) else {
+            return;
+        };
+        served.push(done.id);
+        let (prober, target) = (self.prober.clone(), slot.target.clone());
+        let watch = async move { if prober.watch(&target).await { served } else { Vec::new() } };
+        slot.watch = Some(WatchGuard(self.watches.spawn(watch)));
+    }
+
+    fn take_hints(&mut self, hinted: Vec<SlotId>) {
+        let now = Instant::now();
+        for id in hinted {
+            self.board.requeue(id, |slot| slot.take_hint(now));
         }
     }
 

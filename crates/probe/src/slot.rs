@@ -16,6 +16,7 @@ use crate::attempt::{Done, Start};
 use crate::batch;
 use crate::cadence::{Cadence, ObserverPhase};
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank};
+use crate::connection_watch::WatchGuard;
 use crate::digest::LatencyHistory;
 use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
 use crate::identity::ProbeIdentity;
@@ -76,6 +77,12 @@ pub(crate) struct Slot {
     pub(crate) gate: Option<Arc<ConcurrencyLimit>>,
     /// Its recent latencies, from the first probe that passes.
     pub(crate) latencies: Option<Arc<LatencyHistory>>,
+    /// The watch on the connection of its last probe, until the next one starts.
+    pub(crate) watch: Option<WatchGuard>,
+    /// When a watch last moved a probe forward, unless the endpoint has been down since.
+    hinted_at: Option<Instant>,
+    /// True until the round that a watch moved forward has ended.
+    is_hinted: bool,
     pub(crate) lane: Lane,
     /// The rounds in a row that were late, or left a run undecided.
     in_vain: u32,
@@ -123,6 +130,9 @@ impl Slot {
             is_identified: false,
             gate: None,
             latencies: None,
+            watch: None,
+            hinted_at: None,
+            is_hinted: false,
             lane: Lane::Quick,
             in_vain: 0,
             was_turned_away: false,
@@ -240,6 +250,14 @@ impl Slot {
         self.fault.iter_mut().for_each(|fault| fault.sampler.confirm());
     }
 
+    /// Moves the next probe forward after a hint of a watch, at most once in an interval.
+    pub(crate) fn take_hint(&mut self, now: Instant) {
+        let is_recent = self.hinted_at.is_some_and(|at| now < at + self.spec.check.interval);
+        if !is_recent && !self.running && self.pacer().hurry().is_none() {
+            (self.due, self.hinted_at, self.is_hinted) = (self.due.min(now), Some(now), true);
+        }
+    }
+
     pub(crate) fn is_bursting(&self) -> bool {
         self.pacer().is_bursting()
     }
@@ -259,6 +277,11 @@ impl Slot {
                 all.suspect |= fault.sampler.record(sample, start.wall).suspect;
             }
         }
+        // All observers get the hint. Their requests to confirm must not shorten one another's gaps.
+        if std::mem::take(&mut self.is_hinted) && self.failed_at.is_some() {
+            self.confirm();
+        }
+        self.hinted_at = self.hinted_at.filter(|_| !self.down);
         self.running = false;
         let was_late = done.samples.iter().any(|(sample, _)| is_late(sample));
         let is_open = was_late || self.sampler.hurry().is_some();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
+use holdfast_failover::observation::Target;
 use holdfast_failover::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_notify::Delivery;
 use holdfast_ops::resource::secret_context::stored_contexts;
@@ -28,6 +29,10 @@ impl Prober for UnsealingProber {
     /// A sealed secret opens only for its own service, so its probes are not shared.
     fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
         self.prober.identity(spec).filter(|_| !has_sealed(&spec.check.kind))
+    }
+
+    fn watch<'a>(&'a self, target: &'a Target) -> BoxFuture<'a, bool> {
+        self.prober.watch(target)
     }
 
     fn finish(&self) -> BoxFuture<'_, ()> {

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
+use holdfast_failover::observation::Target;
 use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_probe::{ProbeSpec, Prober};
 use holdfast_types::spec::Address;
@@ -107,6 +108,10 @@ impl Prober for PartitionedNetwork {
 
     fn identity(&self, spec: &ProbeSpec) -> Option<holdfast_probe::ProbeIdentity> {
         self.prober.identity(spec)
+    }
+
+    fn watch<'a>(&'a self, target: &'a Target) -> BoxFuture<'a, bool> {
+        self.prober.watch(target)
     }
 
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {

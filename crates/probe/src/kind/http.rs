@@ -35,7 +35,7 @@ pub(crate) use self::url_request::{UrlRequest, possible_url, send_to_url};
 use crate::batch::give_way;
 use crate::charset::to_utf8;
 use crate::connect::broken;
-use crate::connection_pool::{IdleConnection, LIFETIME, Origin};
+use crate::connection_pool::{IdleConnection, Origin};
 use crate::encoding::decoded;
 use crate::exchange::{Answer, ReadExtent, Stream, exchange};
 use crate::expect;
@@ -52,11 +52,11 @@ pub(crate) async fn probe(
 ) -> Step {
     let first = Hop::first(&spec.endpoint, check, course.spec.service_name());
     let first = first.map_err(|why| abstained(AbstentionKind::Invalid, why))?;
-    let reuses = check.reuse_connection && spec.check.interval < LIFETIME;
+    let keeps = spec.keeps_connection(check);
     let (mut later, mut followed) = (None, 0);
     loop {
         let hop = later.as_ref().unwrap_or(&first);
-        let owner = Some(&spec.target).filter(|_| reuses && followed == 0);
+        let owner = Some(&spec.target).filter(|_| keeps && followed == 0);
         let (answer, spare) = hop.fetch(course, check, owner).await?;
         course.trace.enter(Phase::Assert);
         let Some(next) = follow(course.trace, check, (hop, &first), &answer, followed)? else {
@@ -177,6 +177,7 @@ impl Hop {
         let spares = &course.net.spares;
         let terms = owner.and(self.tls.as_ref()).map(|tls| spares.terms(tls, &self.asked));
         if let Some(spare) = owner.and_then(|owner| spares.take(owner, terms))
+            && !course.spec.watches_connection()
             && let Some(fetched) = self.fetch_again(course, spare, &request, upto).await?
         {
             return Ok(fetched);

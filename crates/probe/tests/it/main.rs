@@ -6,5 +6,6 @@ mod reuse;
 mod schedule;
 mod servers;
 mod starved;
+mod watch;
 #[cfg(target_os = "linux")]
 mod web;

@@ -5,6 +5,7 @@ mod crowd;
 mod cut_off;
 mod drill;
 mod hanging;
+mod hints;
 mod overdue;
 mod selection;
 mod sharing;
@@ -60,6 +61,9 @@ struct Script {
     most_active: AtomicUsize,
     /// Whether identical probes are shared.
     shares: AtomicBool,
+    /// Gives a hint to every watch under way.
+    crash: tokio::sync::Notify,
+    watching: AtomicUsize,
 }
 
 impl Script {
@@ -99,6 +103,16 @@ impl Drop for Open<'_> {
 }
 
 impl Prober for Script {
+    fn watch<'a>(&'a self, _: &'a Target) -> BoxFuture<'a, bool> {
+        async move {
+            self.watching.fetch_add(1, Ordering::Relaxed);
+            let _open = Open(&self.watching);
+            self.crash.notified().await;
+            true
+        }
+        .boxed()
+    }
+
     fn identity(&self, spec: &ProbeSpec) -> Option<ProbeIdentity> {
         ProbeIdentity::of(spec).filter(|_| self.shares.load(Ordering::Relaxed))
     }

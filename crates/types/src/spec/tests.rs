@@ -110,6 +110,7 @@ fn http_checks() {
     refuses_http("headers", |h| h.headers = vec![("x".into(), "y".into()); 33]);
     refuses_http("port", |h| h.port = Some(0));
     refuses_http("follow_redirects", |h| h.follow_redirects = 11);
+    refuses_http("watch_connection", |h| (h.watch_connection, h.reuse_connection) = (true, true));
     refuses_http("reuse_connection", |h| {
         (h.reuse_connection, h.version) = (true, HttpVersion::Http2);
     });

@@ -155,6 +155,7 @@ impl Flat {
         self.max_latency = http.max_latency.map(Span);
         self.follow_redirects = Some(http.follow_redirects);
         self.reuse_connection = http.reuse_connection.then_some(true);
+        self.watch_connection = http.watch_connection.then_some(true);
         self.body = bytes(&http.body);
         self.cookies = http.cookies.then_some(true);
         self.websocket = http.websocket.then_some(true);

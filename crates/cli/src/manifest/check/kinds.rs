@@ -177,6 +177,7 @@ impl Flat {
             max_latency: self.max_latency.map(|span| span.0),
             follow_redirects: self.follow_redirects.unwrap_or(0),
             reuse_connection: self.reuse_connection.unwrap_or(false),
+            watch_connection: self.watch_connection.unwrap_or(false),
             standby_status: expect.standby_status.into_iter().map(|codes| codes.0).collect(),
             body: bytes(self.body),
             assertions,

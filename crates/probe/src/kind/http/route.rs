@@ -63,6 +63,7 @@ impl Route<'_> {
         let spares = &course.net.spares;
         let terms = owner.and(hop.tls.as_ref()).map(|tls| spares.terms(tls, &hop.asked));
         if let Some(spare) = owner.and_then(|owner| spares.take(owner, terms))
+            && !course.spec.watches_connection()
             && let Some(fetched) = hop.fetch_again(course, spare, &request, upto).await?
         {
             return Ok(fetched);

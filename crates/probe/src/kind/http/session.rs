@@ -14,7 +14,7 @@ use super::oauth2::Bearer;
 use super::response::Response;
 use super::route::Route;
 use super::{check_body, check_latency, check_status, follow, is_enough, websocket};
-use crate::connection_pool::{IdleConnection, LIFETIME};
+use crate::connection_pool::IdleConnection;
 use crate::exchange::{Answer, ReadExtent};
 use crate::prober::ProbeContext;
 use crate::trace::{Step, Trace, abstained};
@@ -178,8 +178,7 @@ impl Session<'_> {
         if check.version == HttpVersion::Http2 {
             return Ok(Fetched::Http(route.http2(course, &request, body, upto).await?, None));
         }
-        let reuses = is_first && check.reuse_connection && spec.check.interval < LIFETIME;
-        let owner = Some(&spec.target).filter(|_| reuses);
+        let owner = Some(&spec.target).filter(|_| is_first && spec.keeps_connection(check));
         let (answer, spare) = route.http1(course, request, body, upto, owner).await?;
         Ok(Fetched::Http(answer, spare))
     }

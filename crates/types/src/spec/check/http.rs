@@ -94,6 +94,9 @@ pub struct HttpCheck {
     pub websocket: bool,
     /// Messages that are exchanged over that WebSocket.
     pub dialogue: Vec<DialogueStep>,
+    /// `true` if the connection of a passing probe stays open, so that a crash of the server starts
+    /// the next probe at once.
+    pub watch_connection: bool,
 }
 
 impl Default for HttpCheck {
@@ -121,6 +124,7 @@ impl Default for HttpCheck {
             cookies: false,
             websocket: false,
             dialogue: Vec::new(),
+            watch_connection: false,
         }
     }
 }
@@ -171,6 +175,23 @@ impl HttpCheck {
         }
     }
 
+    fn validate_watch(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
+        let conflicts = [
+            ("reuse_connection", self.reuse_connection),
+            ("HTTP/2", self.version == HttpVersion::Http2),
+            ("proxy", self.proxy.is_some()),
+            ("proxy_protocol", self.proxy_protocol.is_some()),
+            ("websocket", self.websocket),
+        ];
+        match conflicts.into_iter().find(|(_, is_set)| self.watch_connection && *is_set) {
+            Some((other, _)) => {
+                let problem = format!("it does not work with {other}; remove one of them");
+                Err(spec_error(field("watch_connection"), problem))
+            }
+            None => Ok(()),
+        }
+    }
+
     pub(super) fn validate(&self, field: &dyn Fn(&str) -> String) -> Result<(), SpecError> {
         bounds::token(field("method"), &self.method)?;
         if !self.path.starts_with('/') {
@@ -180,6 +201,7 @@ impl HttpCheck {
         bounds::port(field("port"), self.port)?;
         validate_headers(field, "headers", &self.headers)?;
         self.validate_extras(field)?;
+        self.validate_watch(field)?;
         if let Some(host) = &self.host {
             bounds::one_line(field("host"), host)?;
         }

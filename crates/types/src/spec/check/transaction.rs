@@ -119,6 +119,7 @@ impl TransactionStep {
         request.validate(field)?;
         for (key, is_set) in [
             ("reuse_connection", request.reuse_connection),
+            ("watch_connection", request.watch_connection),
             ("expect.standby_status", !request.standby_status.is_empty()),
         ] {
             if is_set {
