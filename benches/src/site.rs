@@ -12,12 +12,13 @@ use tokio::task::JoinSet;
 
 use crate::process::{Launch, Process};
 
-/// How long a client may take to send its request.
+/// How long a connection stays open. It is as short as common idle timeouts, so watched connections see routine closes.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// The largest request head that is read.
 const MAX_HEAD: usize = 8192;
 /// What every request is answered with.
-const ANSWER: &[u8] = b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 3\r\nconnection: close\r\n\r\nok\n";
+const ANSWER: &[u8] =
+    b"HTTP/1.1 200 OK\r\ncontent-type: text/plain\r\ncontent-length: 3\r\n\r\nok\n";
 
 /// Arguments of `site`.
 #[derive(Debug, clap::Args)]
@@ -60,7 +61,7 @@ async fn answer(mut stream: TcpStream) -> std::io::Result<()> {
         }
     }
     stream.write_all(ANSWER).await?;
-    stream.shutdown().await
+    tokio::io::copy(&mut stream, &mut tokio::io::sink()).await.map(drop)
 }
 
 /// Starts a site on these addresses and waits until it listens.

@@ -2,19 +2,23 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail, ensure};
 use clap::ValueEnum;
+use holdfast_wire::pb::v1 as pb;
+use serde_json::Value;
+use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::stage::{A, B, SERVICE, Stage, Trials, anywhere_within, watch};
 use crate::Setup;
+use crate::cluster::Shape;
 use crate::peer::Served;
 use crate::peer::gdnsd::{self, Failover};
 use crate::peer::zones::ZoneData;
 use crate::port;
 use crate::process::Process;
 use crate::report::{Bound, Report};
-use crate::spec::{Probing, ZONE};
+use crate::spec::{self, Probing, ZONE};
 use crate::stat::{Series, ms};
 use crate::wall::Anchor;
 
@@ -38,6 +42,9 @@ pub(crate) struct Args {
     /// Holdfast's gap between probes while an observer makes up its mind.
     #[arg(long, default_value = "100ms", value_parser = super::duration)]
     confirm: Duration,
+    /// Use the check that `holdfast service create` writes for this protocol.
+    #[arg(long, value_parser = ["http", "tcp"], conflicts_with_all = ["interval", "confirm", "peer"])]
+    created: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -49,7 +56,11 @@ enum Peer {
 pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let timeout = (args.interval / 2).min(SECOND);
     let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: FALL };
-    let mut stage = Stage::set(setup, probing).await?;
+    let (probing, check) = match &args.created {
+        Some(protocol) => created_check(setup, protocol).await?,
+        None => (probing, spec::http(probing)),
+    };
+    let mut stage = Stage::with_check(setup, check, &Shape::three()).await?;
     let gdnsd = match args.peer {
         Some(Peer::Gdnsd) => Some(start_gdnsd(args, &stage).await?),
         None => None,
@@ -60,7 +71,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         let peer = gdnsd.as_ref().map(|(address, _)| *address);
         stage.settled().await?;
         watch(peer.into_iter().collect(), &stage.name, A).await?;
-        anywhere_within(args.interval).await;
+        anywhere_within(probing.interval).await;
         let before = stage.cluster.api.audit_length().await?;
         let (name, agents) = (stage.name.clone(), stage.cluster.dns());
         let peer_look = {
@@ -80,7 +91,33 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         );
         stage.mend_a().await?;
     }
-    Ok(report(args, &trials, peers))
+    Ok(report(args, probing, &trials, peers))
+}
+
+/// Asks the measured binary for the check of a new service.
+async fn created_check(setup: &Setup, protocol: &str) -> Result<(Probing, pb::Check)> {
+    let line = format!(
+        "service create {SERVICE} --external --pool a={A}:80 --check {protocol} --dry-run -o json"
+    );
+    let done = Command::new(&setup.binary).args(line.split(' ')).output().await;
+    let done = done.with_context(|| format!("cannot run {}", setup.binary.display()))?;
+    ensure!(done.status.success(), "{line}: {}", String::from_utf8_lossy(&done.stderr));
+    let manifest: Value = serde_json::from_slice(&done.stdout)?;
+    let written = &manifest["spec"]["checks"][0];
+    let time = |key: &str| {
+        super::duration(written[key].as_str().unwrap_or_default()).map_err(anyhow::Error::msg)
+    };
+    let probing = Probing {
+        interval: time("interval")?,
+        timeout: time("timeout")?,
+        confirm: time("confirm")?,
+        fall: written["fall"].as_u64().context("the check has no fall")?.try_into()?,
+    };
+    let mut check = if protocol == "tcp" { spec::tcp(probing) } else { spec::http(probing) };
+    if let Some(pb::check::Kind::Http(http)) = &mut check.kind {
+        http.watch_connection = written["watch_connection"].as_bool().unwrap_or(false);
+    }
+    Ok((probing, check))
 }
 
 async fn start_gdnsd(args: &Args, stage: &Stage) -> Result<(std::net::SocketAddr, Process)> {
@@ -97,10 +134,10 @@ async fn start_gdnsd(args: &Args, stage: &Stage) -> Result<(std::net::SocketAddr
     Ok((listen, process))
 }
 
-fn report(args: &Args, trials: &Trials, peers: Vec<f64>) -> Report {
+fn report(args: &Args, probing: Probing, trials: &Trials, peers: Vec<f64>) -> Report {
     let mut report = Report::new("failover");
-    report.number("interval_ms", ms(args.interval));
-    report.number("confirm_ms", ms(args.confirm));
+    report.number("interval_ms", ms(probing.interval));
+    report.number("confirm_ms", ms(probing.confirm));
     let series = trials.series();
     for (name, series) in &series {
         report.series(name, series);
@@ -113,7 +150,7 @@ fn report(args: &Args, trials: &Trials, peers: Vec<f64>) -> Report {
         report.number("ratio", ratio);
         report.goal("median of every agent's answer over gdnsd's", Bound::AtMost(0.25), ratio);
     }
-    if args.interval == SECOND {
+    if probing.interval == SECOND || args.created.is_some() {
         report.goal("p50, ms", Bound::AtMost(1000.0), every.median());
         report.goal("p99, ms", Bound::AtMost(1600.0), every.percentile(99.0));
     }

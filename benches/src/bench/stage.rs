@@ -61,13 +61,18 @@ impl Stage {
 
     /// Like [`Self::set`], with agents of this shape.
     pub(crate) async fn with_shape(setup: &Setup, probing: Probing, shape: &Shape) -> Result<Self> {
+        Self::with_check(setup, spec::http(probing), shape).await
+    }
+
+    /// Like [`Self::with_shape`], with this check.
+    pub(crate) async fn with_check(setup: &Setup, check: pb::Check, shape: &Shape) -> Result<Self> {
         let port = port::common(&[A, B])?;
         let cluster = Cluster::start(setup, shape).await?;
         let a = site::start("site-a", &[(A, port).into()], cluster.dir()).await?;
         let b = site::start("site-b", &[(B, port).into()], cluster.dir()).await?;
         cluster.api.apply_zone(spec::zone()).await?;
         let pools = spec::two_pools((A, port).into(), (B, port).into());
-        cluster.api.apply_service(spec::service(SERVICE, pools, spec::http(probing))).await?;
+        cluster.api.apply_service(spec::service(SERVICE, pools, check)).await?;
         let name = Name::from_ascii(format!("{}.", spec::name_of(SERVICE)))?;
         let stage = Self { cluster, name, port, a: Some(a), _b: b };
         stage.settled().await?;

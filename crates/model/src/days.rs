@@ -45,10 +45,10 @@ fn live(swarm: &Swarm, hours: u64) -> Result<(World, ModelTotals), String> {
     Ok((world, totals))
 }
 
-/// Runs a service of each group at 1 % loss. Errors: a verdict of down, or a fault that nothing met.
+/// A service of each group at 1 % loss.
 ///
 /// Once an hour, an agent reaches no endpoint for 10 to 120 s, or a region none outside itself.
-pub fn without_false_failover(seed: u64, hours: u64) -> Result<ModelTotals, String> {
+fn lossy(seed: u64, hours: u64) -> Swarm {
     let mut dice = ChaCha8Rng::seed_from_u64(!seed);
     let strikes = (0..hours).map(|hour| Strike {
         at: hour * HOUR + dice.random_range(10 * SECOND..HOUR - 130 * SECOND),
@@ -58,9 +58,25 @@ pub fn without_false_failover(seed: u64, hours: u64) -> Result<ModelTotals, Stri
             _ => ModelFault::RegionVantage { region: dice.random_range(0..3) },
         },
     });
-    let swarm =
-        Swarm { loss_permille: 10, strikes: strikes.collect(), ..Swarm::calm(seed, Offer::Plain) };
-    let (world, totals) = live(&swarm, hours)?;
+    Swarm { loss_permille: 10, strikes: strikes.collect(), ..Swarm::calm(seed, Offer::Plain) }
+}
+
+/// Runs the lossy days at the default interval and timeout, with this `confirm` gap. Errors: a property fails.
+///
+/// Watched connections are left out: a healthy server accepts the reconnect, and a lost one is no hint.
+pub fn at_default_interval(seed: u64, hours: u64, confirm_ms: u64) -> Result<ModelTotals, String> {
+    let swarm = Swarm {
+        interval_ms: 10_000,
+        timeout_ms: 4000,
+        declared_confirm_ms: Some(confirm_ms),
+        ..lossy(seed, hours)
+    };
+    live(&swarm, hours).map(|(_, totals)| totals)
+}
+
+/// Runs the lossy days at an interval of 5 s. Errors: a failover, or a fault that nothing met.
+pub fn without_false_failover(seed: u64, hours: u64) -> Result<ModelTotals, String> {
+    let (world, totals) = live(&lossy(seed, hours), hours)?;
     if totals.failovers > 0 {
         return Err(format!(
             "{} false failovers, the first at {} µs",

@@ -192,6 +192,7 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
         "1 % loss and {hours} faults of vantage points: {probes} probes, {opinions_down} opinions of down, \
          {verdicts_down} verdicts of down, no failover"
     );
+    compare_timings(seed, hours)?;
     let mut differs = None;
     for (fall, manner) in [(2, Textbook), (2, OneByOne), (1, Overlapping), (3, Overlapping)] {
         for rate in days::rates(seed, hours, fall, manner)? {
@@ -200,6 +201,24 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
         }
     }
     differs.map_or(Ok(()), |name| Err(format!("too far from its formula: {name}")))
+}
+
+/// Compares the default timing of a manifest with the one that `service create` writes.
+fn compare_timings(seed: u64, hours: u64) -> Result<(), String> {
+    let count = |name: &str, confirm_ms: u64| {
+        let ModelTotals { probes, opinions_down, verdicts_down, failovers, .. } =
+            days::at_default_interval(seed, hours, confirm_ms)?;
+        println!(
+            "{name} (interval 10s, confirm {confirm_ms}ms): {probes} probes, {opinions_down} opinions of down, \
+             {verdicts_down} verdicts of down, {failovers} failovers"
+        );
+        Ok::<_, String>(failovers)
+    };
+    let (manifest, created) = (count("manifest defaults", 1000)?, count("service create", 300)?);
+    match created > manifest {
+        true => Err("the timing of `service create` has more false failovers".into()),
+        false => Ok(()),
+    }
 }
 
 fn time_failovers(trials: u64) -> Result<(), String> {

@@ -64,6 +64,8 @@ pub struct Swarm {
     pub interval_ms: u64,
     /// Their timeout.
     pub timeout_ms: u64,
+    /// Their `confirm` gap, if it is not the default.
+    pub declared_confirm_ms: Option<u64>,
     /// Their `rise`.
     pub rise: u16,
     /// Their `fall`.
@@ -100,6 +102,7 @@ impl Swarm {
             timing: ProbeTiming::Turns,
             interval_ms: 5000,
             timeout_ms: 2500,
+            declared_confirm_ms: None,
             rise: 2,
             fall: 3,
             offer,
@@ -227,9 +230,9 @@ impl Swarm {
         (0..3).flat_map(|region| std::iter::repeat_n(region, self.agents[region])).collect()
     }
 
-    /// The `confirm` gap that a manifest gets by default.
+    /// The declared `confirm` gap, or the one that a manifest gets by default.
     pub(crate) fn confirm_ms(&self) -> u64 {
-        (self.interval_ms / 10).clamp(50, 1000)
+        self.declared_confirm_ms.unwrap_or((self.interval_ms / 10).clamp(50, 1000))
     }
 }
 

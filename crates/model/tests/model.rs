@@ -171,6 +171,12 @@ fn loss_and_faults_of_vantage_points_move_nothing() {
 }
 
 #[test]
+fn the_timing_of_service_create_moves_nothing_under_loss() {
+    let totals = days::at_default_interval(1, 2, 300).expect("all properties hold");
+    assert!(totals.probes > 0 && totals.failovers == 0, "{totals:?}");
+}
+
+#[test]
 fn observers_say_down_at_the_rate_of_the_formula() {
     let [observers, _] =
         days::rates(1, 12, 2, days::ProbeManner::Textbook).expect("all properties hold");

@@ -20,6 +20,9 @@ use crate::output::Format;
 use crate::session::{Outcome, Session};
 use crate::stale_reads::existing;
 
+/// The `confirm` gap of a new check. Three failures at this gap fit into a second, with the decision.
+const CONFIRM: Duration = Duration::from_millis(300);
+
 /// Arguments of `service create`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "Example:\n  \
@@ -175,9 +178,12 @@ impl Args {
         let CheckArg { protocol, path } = &self.check;
         let path = path.as_ref().map(|path| format!(", path: {}", quoted(path)));
         let (path, interval) = (path.unwrap_or_default(), span("interval", self.interval));
-        lines.push(format!(
-            "  checks:\n    - {{ name: {protocol}, type: {protocol}{path}{interval} }}\n"
-        ));
+        // The default gap is a tenth of the interval, which may be shorter.
+        let is_slow = self.interval.is_none_or(|interval| interval / 10 > CONFIRM);
+        let confirm = span("confirm", is_slow.then_some(CONFIRM));
+        let watch = if protocol == "tcp" { "" } else { ", watch_connection: true" };
+        let keys = format!("name: {protocol}, type: {protocol}{path}{interval}{confirm}{watch}");
+        lines.push(format!("  checks:\n    - {{ {keys} }}\n"));
         lines.join("\n")
     }
 }
@@ -185,4 +191,31 @@ impl Args {
 /// A YAML string that is never read as a number, a boolean or syntax.
 fn quoted(text: &str) -> String {
     Value::from(text).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+
+    #[derive(Parser)]
+    struct Line {
+        #[command(flatten)]
+        args: Args,
+    }
+
+    #[test]
+    fn new_checks_confirm_quickly_and_only_http_holds_a_connection() {
+        for (options, want) in [
+            ("", "type: tcp, confirm: 300ms }"),
+            ("--check https", "type: https, confirm: 300ms, watch_connection: true }"),
+            ("--check http --interval 1s", "type: http, interval: 1s, watch_connection: true }"),
+        ] {
+            let line = format!("create shop --dns shop.test --pool eu=192.0.2.1:80 {options}");
+            let Line { args } = Line::parse_from(line.split_whitespace());
+            let text = args.manifest();
+            assert!(text.contains(want) && parsed(&args.service, &text).is_ok(), "{text}");
+        }
+    }
 }
