@@ -373,6 +373,13 @@ impl Type {
 }
 
 impl CheckForm {
+    /// Sets the interval of a check that is probed and declares none.
+    pub(super) fn set_default_interval(&mut self, interval: Duration) {
+        if self.0.kind != Type::Heartbeat {
+            self.0.interval = self.0.interval.or(Some(Span(interval)));
+        }
+    }
+
     /// The check, with defaults; files are looked for beside `base`.
     pub(super) fn into_check(self, base: &Path) -> Result<Check, SpecError> {
         let Self(mut flat) = self;

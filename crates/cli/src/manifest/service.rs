@@ -1,6 +1,7 @@
 //! `kind: Service`: the shape of its manifest, the defaults, and the way there and back.
 
 use std::path::Path;
+use std::time::Duration;
 
 use holdfast_types::spec::{
     AllDown, Endpoint, Exclusive, Failback, FailoverRules, Metadata, Mode, ObserverSelection, Pool,
@@ -31,6 +32,9 @@ pub(super) struct ServiceForm {
     /// How critical the service is. Value: 0 (critical to safety) to 4 (best effort).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     tier: Option<u8>,
+    /// The tier also sets the [default check interval and failover mode](guides/services.md#use-tier-defaults).
+    #[serde(default, skip_serializing)]
+    tier_defaults: bool,
     #[serde(default)]
     dns: DnsForm,
     /// How the answer is chosen. Value: `failover`, `weighted`, `sticky`, `multivalue`, or one of the following.
@@ -209,8 +213,9 @@ impl Default for QuorumForm {
 #[serde(deny_unknown_fields, default)]
 struct FailoverForm {
     /// Whether the service fails over, only records that it would, or [waits for an operator](guides/guardrails.md).
-    /// Default: `enforce`.
-    mode: ModeWord,
+    /// Default: `enforce`, or by `tier_defaults`.
+    #[serde(deserialize_with = "present")]
+    mode: Option<ModeWord>,
     /// Whether it [fails back to a preferred pool](guides/guardrails.md#come-back-with-care) automatically. Default:
     /// `auto`.
     failback: Option<FailbackWord>,
@@ -372,7 +377,7 @@ enum AllDownForm {
 impl Default for FailoverForm {
     fn default() -> Self {
         let usual = Self::from(&FailoverRules::default());
-        Self { failback: None, ..usual }
+        Self { mode: None, failback: None, ..usual }
     }
 }
 
@@ -385,8 +390,31 @@ impl ServiceForm {
         base: &Path,
     ) -> Result<Vec<Manifest>, SpecError> {
         let objectives = slos::expanded(std::mem::take(&mut self.slos), &id)?;
+        if self.tier_defaults {
+            self.fill_from_tier()?;
+        }
         let service = Manifest::Service(self.into_service(id, metadata, base)?);
         Ok([service].into_iter().chain(objectives).collect())
+    }
+
+    /// Sets the check intervals and the failover mode that the manifest leaves out.
+    fn fill_from_tier(&mut self) -> Result<(), SpecError> {
+        let tier = tier(self.tier)?.ok_or_else(|| SpecError {
+            field: "tier_defaults".into(),
+            problem: "it needs a tier; add `tier` with 0 to 4, or remove this key".into(),
+        })?;
+        let (seconds, mode) = match tier.number() {
+            0 => (5, ModeWord::Enforce),
+            1 => (10, ModeWord::Enforce),
+            2 => (30, ModeWord::Approve),
+            3 => (60, ModeWord::Manual),
+            _ => (300, ModeWord::Observe),
+        };
+        for check in &mut self.checks {
+            check.set_default_interval(Duration::from_secs(seconds));
+        }
+        self.failover.mode = self.failover.mode.or(Some(mode));
+        Ok(())
     }
 
     /// The service, with defaults, and found possible by the core's own rules.
@@ -479,10 +507,10 @@ impl TryFrom<FailoverForm> for FailoverRules {
             prevent_cross_region: form.prevent_cross_region,
             reroute: form.reroute.map(RerouteForm::into_reroute).transpose()?,
             mode: match form.mode {
-                ModeWord::Enforce => Mode::Enforce,
-                ModeWord::Observe => Mode::Observe,
-                ModeWord::Approve => Mode::Approve,
-                ModeWord::Manual => Mode::Manual,
+                None | Some(ModeWord::Enforce) => Mode::Enforce,
+                Some(ModeWord::Observe) => Mode::Observe,
+                Some(ModeWord::Approve) => Mode::Approve,
+                Some(ModeWord::Manual) => Mode::Manual,
             },
             failback: match form.failback {
                 None if form.exclusive.is_some() => Failback::Manual,
@@ -515,6 +543,7 @@ impl From<&Service> for ServiceForm {
         let (owner, depends_on) = context::forms(&service.context);
         Self {
             tier: service.dns.tier.map(Tier::number),
+            tier_defaults: false,
             dns: DnsForm {
                 name: (!service.dns.is_nameless()).then(|| service.dns.name.clone()),
                 external: service.dns.external,
@@ -583,12 +612,12 @@ impl From<&Quorum> for QuorumForm {
 impl From<&FailoverRules> for FailoverForm {
     fn from(rules: &FailoverRules) -> Self {
         Self {
-            mode: match rules.mode {
+            mode: Some(match rules.mode {
                 Mode::Enforce => ModeWord::Enforce,
                 Mode::Observe => ModeWord::Observe,
                 Mode::Approve => ModeWord::Approve,
                 Mode::Manual => ModeWord::Manual,
-            },
+            }),
             failback: Some(match rules.failback {
                 Failback::Auto => FailbackWord::Auto,
                 Failback::Manual => FailbackWord::Manual,

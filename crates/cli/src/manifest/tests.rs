@@ -17,6 +17,7 @@ mod key_order;
 mod misplaced;
 mod reference;
 mod released;
+mod tier_defaults;
 mod zone_names;
 
 const SMALL: &str = "\

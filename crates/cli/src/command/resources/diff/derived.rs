@@ -42,6 +42,18 @@ mod tests {
     use crate::manifest::sample::{SERVICE, service};
 
     #[test]
+    fn with_tier_defaults_a_changed_tier_changes_the_checks_and_the_mode() {
+        let spec = |tier: u8| {
+            let text = format!("{SERVICE}  tier: {tier}\n  tier_defaults: true\n");
+            crate::manifest::spec_of(&Manifest::Service(service(&text))).expect("writable")
+        };
+        let lines: Vec<String> = changes(&spec(1), &spec(2)).iter().map(line).collect();
+        for expected in [r#"interval: "10s" → "30s""#, r#"mode: "enforce" → "approve""#] {
+            assert!(lines.iter().any(|line| line.ends_with(expected)), "{expected}: {lines:?}");
+        }
+    }
+
+    #[test]
     fn a_changed_tier_lists_what_follows_from_it() {
         let told = |before: Value, after: Value| -> Vec<String> {
             following(&Manifest::Service(service(SERVICE)), &changes(&before, &after))
