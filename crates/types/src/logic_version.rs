@@ -174,6 +174,8 @@ pub const DRILL_DETECTION: u32 = 18;
 pub const DUAL_STACK: u32 = 18;
 /// The writer of a service is stored, and the selection follows it.
 pub const DURABLE_WRITERS: u32 = 18;
+/// Pools that are added to an evacuated region are drained too.
+pub const EVACUATION_OF_NEW_POOLS: u32 = 18;
 /// Services can be external, and their names carry what integrations serve.
 pub const EXTERNAL_SERVICES: u32 = 18;
 /// An endpoint that only a manual failover drains serves before other drained endpoints.

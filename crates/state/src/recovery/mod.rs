@@ -5,6 +5,7 @@ pub(crate) mod check_readiness;
 pub(crate) mod check_safety;
 pub mod drill;
 pub(crate) mod drill_runner;
+mod evacuations;
 pub mod hook_call;
 mod hook_dispatch;
 mod placements;

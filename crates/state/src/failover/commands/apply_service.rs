@@ -181,6 +181,7 @@ impl State {
             self.note_forgotten(&former);
         }
         self.fit_writer(work, &id, old.as_deref());
+        self.evacuate_new_pools(work, &id, old.as_deref());
         work.touch(&id, Touch::Declared);
     }
 }

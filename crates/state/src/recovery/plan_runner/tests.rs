@@ -2,6 +2,7 @@
 
 mod boundaries;
 mod failover_events;
+mod late_services;
 mod moves;
 mod people;
 mod premises;

@@ -1,0 +1,91 @@
+//! Extends an evacuation to the pools that are added to its region later.
+//!
+//! A region is evacuated while an evacuation drains one of its pools, so this stores nothing of its
+//! own. Only pools without clients are drained here. No traffic moves, and so neither a pause nor a
+//! safety rule applies.
+
+use alloc::vec::Vec;
+
+use holdfast_failover::placement::{EVACUATE, GuidanceChange, ServicePlacement};
+use holdfast_ops::resource::Direction;
+use holdfast_types::id::{RegionName, ServiceId};
+use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
+use holdfast_types::spec::{Pool, Service};
+
+use crate::State;
+use crate::log::event::Event;
+use crate::pipeline::ApplyContext;
+
+impl State {
+    /// Drains the pools of a stored service that have their first endpoints in an evacuated region.
+    pub(crate) fn evacuate_new_pools(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        id: &ServiceId,
+        old: Option<&Service>,
+    ) {
+        if self.data.logic_version < EVACUATION_OF_NEW_POOLS {
+            return;
+        }
+        let Some(change) = self.drain_of_new_pools(id, old) else { return };
+        let at = self.data.at;
+        self.change_service(id, |service, _| service.follow(&change, at));
+        work.emit_as_group(Some(id), Event::Guided(change));
+    }
+
+    fn drain_of_new_pools(&self, id: &ServiceId, old: Option<&Service>) -> Option<GuidanceChange> {
+        let service = self.data.services.get(id)?;
+        let (spec, own) = (&service.spec, service.guidance.placement.as_ref());
+        // A writer moves only by a switchover, and another plan keeps its placement.
+        if spec.is_exclusive() || own.is_some_and(|placed| placed.plan.as_str() != EVACUATE) {
+            return None;
+        }
+        let is_new = |pool: &Pool| {
+            let is_same = |former: &Pool| {
+                former.name == pool.name
+                    && former.region == pool.region
+                    && !former.endpoints.is_empty()
+            };
+            // A pool that was only renamed keeps its clients.
+            let is_served = pool.endpoints.iter().any(|endpoint| {
+                service.selection.served.iter().any(|one| one.endpoint == endpoint.name)
+            });
+            !pool.endpoints.is_empty()
+                && !is_served
+                && old.is_none_or(|old| !old.pools.iter().any(is_same))
+        };
+        let found: Vec<(&Pool, &ServicePlacement)> = spec
+            .pools
+            .iter()
+            .filter(|pool| pool.region.iter().any(|it| self.index.regions.is_evacuated(it)))
+            .filter(|pool| is_new(pool) && !service.guidance.drains(&pool.name))
+            .filter_map(|pool| Some((pool, self.evacuation_of(pool.region.as_ref()?)?)))
+            .collect();
+        let evacuation = own.unwrap_or(found.first()?.1);
+        let mut layout = own.map(|placed| placed.layout.clone()).unwrap_or_default();
+        layout.drained.retain(|name| spec.pools.iter().any(|pool| pool.name == *name));
+        layout.drained.extend(found.iter().map(|(pool, _)| pool.name.clone()));
+        // A service without another pool stays.
+        layout.check(spec, self.data.logic_version).ok()?;
+        Some(GuidanceChange::Placed { plan: evacuation.plan.clone(), run: evacuation.run, layout })
+    }
+
+    /// Returns a placement that evacuates a region, unless a return to that region has begun.
+    fn evacuation_of(&self, region: &RegionName) -> Option<&ServicePlacement> {
+        let is_returning = self.data.runs.values().any(|run| {
+            run.is_open()
+                && run.spec.direction == Direction::Back
+                && run.spec.region.as_ref() == Some(region)
+        });
+        if is_returning {
+            return None;
+        }
+        self.index.regions.services(region).find_map(|id| {
+            let service = self.data.services.get(id)?;
+            let is_evacuated = service.spec.pools.iter().any(|pool| {
+                pool.region.as_ref() == Some(region) && service.guidance.evacuates(&pool.name)
+            });
+            service.guidance.placement.as_ref().filter(|_| is_evacuated)
+        })
+    }
+}

@@ -1,0 +1,83 @@
+//! Services and pools that are declared while their region is evacuated.
+
+use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
+
+use super::*;
+
+fn eu(back: bool) -> RunOf {
+    RunOf::Region { region: named("eu"), to: None, back, wave_size: None }
+}
+
+fn evacuated() -> Site {
+    let mut site = Site::new();
+    site.start(eu(false)).expect("possible");
+    site
+}
+
+/// Applies a service, and returns `true` if its pool `eu` is evacuated then.
+fn apply(site: &mut Site, service: Service) -> bool {
+    let id = service.id.clone();
+    site.must(Command::ApplyService { service, if_revision: None });
+    site.settle();
+    site.service(id.name()).guidance.evacuates(&named("eu"))
+}
+
+#[test]
+fn a_new_service_avoids_an_evacuated_region_until_the_return() {
+    let mut site = evacuated();
+    assert!(apply(&mut site, declared("late")));
+    site.see("", &POOLS, ObserverState::Up);
+    assert_eq!(site.serves("late"), "us");
+    site.pass(10 * MINUTE);
+    assert_eq!(site.serves("late"), "us");
+    site.start(eu(true)).expect("possible");
+    site.pass(10 * MINUTE);
+    assert_eq!(["db", "late"].map(|name| site.serves(name)), ["eu", "eu"]);
+    assert!(site.alerts_of("Region").is_empty());
+    assert!(!apply(&mut site, declared("later")));
+}
+
+#[test]
+fn a_new_service_uses_the_evacuated_region_if_nothing_else_is_up() {
+    let mut site = evacuated();
+    assert!(apply(&mut site, declared("late")));
+    site.see("", &POOLS, ObserverState::Up);
+    site.see("late", &["us"], ObserverState::Down);
+    assert_eq!(site.serves("late"), "eu");
+}
+
+#[test]
+fn a_pool_that_is_added_later_is_drained() {
+    let mut site = evacuated();
+    let mut elsewhere = declared("late");
+    elsewhere.pools.remove(0);
+    assert!(!apply(&mut site, elsewhere));
+    assert!(apply(&mut site, declared("late")));
+}
+
+#[test]
+fn a_service_without_another_pool_stays() {
+    let mut site = evacuated();
+    let mut local = declared("late");
+    local.pools.truncate(1);
+    assert!(!apply(&mut site, local));
+    assert_eq!(site.serves("late"), "eu");
+    assert!(!apply(&mut site, declared("late")), "an edit moves no clients");
+}
+
+#[test]
+fn a_service_that_is_declared_during_the_return_is_not_left_behind() {
+    let mut site = evacuated();
+    site.see("db", &["eu"], ObserverState::Down);
+    site.start(eu(true)).expect("possible");
+    assert!(site.run(2).is_open());
+    assert!(!apply(&mut site, declared("late")));
+}
+
+#[test]
+fn earlier_cluster_versions_leave_new_services_alone() {
+    let mut site = evacuated();
+    site.checker = None;
+    *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS - 1;
+    assert!(!apply(&mut site, declared("late")));
+}
