@@ -1,5 +1,6 @@
 //! The daily commands against one agent on loopback. Heartbeats decide which endpoints are up.
 
+use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
 use crate::regions::{ends, json, until};
@@ -457,4 +458,41 @@ fn status_watch_shows_changes_until_its_reader_leaves() {
     drop(lines);
     assert!(watch.0.wait().expect("it is ours").success());
     prints(sandbox, "status shpo --watch", 1, &["shpo"]);
+}
+
+/// Starts an agent whose `shop` has this TTL, and one of 1 s as its minimum.
+fn start_with_ttl(sandbox: &Sandbox, ttl: &str) -> Agent {
+    let agent = sandbox.start();
+    ends(sandbox, "settings set --ttl-floor 1s", 0);
+    let service = SERVICE.replace("TTL", "1h").replace("RULES", "");
+    let service = service.replace("shop.c.test", &format!("shop.c.test, ttl: {ttl}, ttl_min: 1s"));
+    apply(sandbox, &format!("{ZONE}---{service}"));
+    beat_once(sandbox, &[("eu-1", EU), ("us-1", US), ("ap-1", AP)]);
+    agent
+}
+
+#[test]
+fn a_cutover_moves_no_traffic_while_the_old_ttl_is_cached() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start_with_ttl(sandbox, "1h");
+    ends(sandbox, "failover shop --lower-ttl --dry-run", 0);
+    assert_eq!(overrides(sandbox), 0);
+    let mut command = sandbox.command("failover shop --lower-ttl");
+    let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
+    let mut cutover = Background(child.expect("it starts"));
+    let mut notes = BufReader::new(cutover.0.stderr.take().expect("it is piped")).lines();
+    assert!(notes.any(|line| line.expect("text").contains("for the old TTL to expire")));
+    assert_eq!(json(sandbox, "dns ttl list")["orders"][0]["ttl_ms"], 1000);
+    resolves_to(sandbox, EU);
+}
+
+#[test]
+fn a_cutover_moves_traffic_once_the_old_ttl_has_expired() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start_with_ttl(sandbox, "2s");
+    prints(sandbox, "failover shop --lower-ttl", 0, &["has TTL 1s", "from pool eu to pool us"]);
+    resolves_to(sandbox, US);
+    let lowered = json(sandbox, "dns ttl list")["orders"][0].take();
+    let [from, to] = ["set_at_ms", "expires_at_ms"].map(|key| lowered[key].as_u64());
+    assert!(to > from.map(|from| from + 600_000), "the TTL stays low for a failback");
 }

@@ -1,7 +1,7 @@
 //! `holdfast failover`, `failback`, `drain` and `undrain`: move traffic by hand.
 //!
 //! ```text
-//! situation (read) ─▶ change (decide) ─▶ preview ─▶ confirm ─▶ execute ─▶ report
+//! situation (read) ─▶ change (decide) ─▶ preview ─▶ confirm ─▶ lower the TTL ─▶ execute ─▶ report
 //! ```
 //!
 //! A failover drains pools instead of pinning one. A pinned pool is served even when it is down,
@@ -20,7 +20,9 @@ use holdfast_present::traffic::{self, Change, Situation, Step};
 use holdfast_types::{PoolName, ServiceId};
 
 use self::target::Target;
+use crate::client::Client;
 use crate::command::recovery::safety::Overriding;
+use crate::command::zones::dns::ttl;
 use crate::failure::Failure;
 use crate::humanize::parse_duration;
 use crate::session::{Outcome, Session};
@@ -104,6 +106,9 @@ struct Common {
     /// Show the steps and the DNS change, and change nothing.
     #[arg(long)]
     dry_run: bool,
+    /// First lower the TTL to its minimum, and wait until the old TTL has expired from resolver caches.
+    #[arg(long)]
+    lower_ttl: bool,
     #[command(flatten)]
     overriding: Overriding,
 }
@@ -141,6 +146,10 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return Err(Failure::usage(message).next("use holdfast failover, or reword --reason"));
     }
     let before = situation::read(&client, &common.service).await?;
+    if common.lower_ttl && before.spec.dns.external {
+        let message = format!("{} is external, so Holdfast does not serve its TTL", common.service);
+        return Err(Failure::usage(message).next("lower it at your provider, and drop --lower-ttl"));
+    }
     let change = args.change(&before)?;
     if change.steps.is_empty() {
         traffic::verify(&before, &change)?;
@@ -160,6 +169,32 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     } else if session.terminal {
         session.confirm(&change.action)?;
     }
+    let (before, change) = match common.lower_ttl {
+        true => Box::pin(after_old_ttl(&client, args, &before, &change)).await?,
+        false => (before, change),
+    };
     let after = execute::run(&client, &before, &change, common).await?;
     session.finish(&report::outcome(&before, &after, &change, &dns, false))
+}
+
+/// Waits out the old TTL, and decides the change again. Errors: it is no longer the confirmed one.
+async fn after_old_ttl(
+    client: &Client,
+    args: &Args,
+    before: &Situation,
+    confirmed: &Change,
+) -> Result<(Situation, Change), Failure> {
+    let common = args.common();
+    let reason = common.reason.as_deref().unwrap_or(&confirmed.action);
+    ttl::lower_for_cutover(client, &before.spec, reason).await?;
+    client.begin_again();
+    let now = situation::read(client, &common.service).await?;
+    let change = args.change(&now)?;
+    if change.goal != confirmed.goal {
+        let (id, action) = (&common.service, &confirmed.action);
+        let message = format!("did not {action}: the service changed during the wait");
+        return Err(Failure::error(message).next(format!("holdfast status {id}")));
+    }
+    client.begin_again();
+    Ok((now, change))
 }

@@ -2,7 +2,7 @@
 
 mod propagation;
 mod providers;
-mod ttl;
+pub(crate) mod ttl;
 
 use std::fmt::Write as _;
 

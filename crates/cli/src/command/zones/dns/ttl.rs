@@ -5,9 +5,10 @@
 
 use std::time::Duration;
 
-use holdfast_types::spec::FLOOR;
+use holdfast_failover::ttl::{calm_ttl, short_ttl};
+use holdfast_types::spec::{FLOOR, Service};
 use holdfast_types::time::millis;
-use holdfast_types::{DnsName, ServiceId, Timestamp};
+use holdfast_types::{DnsName, RequestId, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
@@ -27,6 +28,8 @@ use crate::survey::leader_view;
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How long one agent may take to say that it tells the new TTL.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// How long the TTL stays low after a cutover, so that undoing it is fast too.
+const LOW_AFTER_CUTOVER: Duration = Duration::from_secs(600);
 
 /// Commands of `dns ttl`.
 #[derive(Debug, clap::Subcommand)]
@@ -117,13 +120,10 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let dns = before.service.and_then(|entry| entry.spec).and_then(|spec| spec.dns);
     let dns = dns.ok_or_else(|| Failure::error(format!("service {service} has no DNS name")))?;
     let to = args.to.map_or(dns.ttl_min_ms.unwrap_or(millis(FLOOR)), millis);
-    let order = set(&client, &service, to, &args).await?;
+    let order = set(&client, &service, to, args.lasting, &args.reason).await?;
     client.renew();
     let published_at = published(&client, &dns.name, order.index).await?;
-    client.renew();
-    let after = get(&client, &service, false).await?;
-    let ttl = after.service.and_then(|entry| entry.status).and_then(|status| status.ttl);
-    let ttl = ttl.ok_or_else(|| Failure::error(format!("service {service} has no TTL")))?;
+    let ttl = current(&client, &service).await?;
     let set_at = Timestamp(order.expires_at_ms).before(args.lasting);
     let safe_at = safe_at(&ttl, set_at, published_at);
     let text = format!(
@@ -145,18 +145,69 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     Ok(Exit::Success)
 }
 
+/// Lowers the TTL of a service to its minimum, and waits until the old one has expired from caches.
+///
+/// Errors: the override is refused, or was cleared during the wait.
+pub(crate) async fn lower_for_cutover(
+    client: &Client,
+    service: &Service,
+    reason: &str,
+) -> Result<(), Failure> {
+    // The override's duration depends on the clock, so a repeated command needs a new request id.
+    let client = client.apart().numbered(RequestId(uuid::Uuid::new_v4().as_u128()));
+    let (id, dns) = (&service.id, &service.dns);
+    client.begin_again();
+    let settings = leader_view(&client).await?.settings.unwrap_or_default();
+    let floor = Duration::from_millis(settings.ttl_floor_ms);
+    let (short, calm) = (short_ttl(dns, floor), calm_ttl(dns, floor));
+    // A longer TTL may still be cached, if the manifest was changed recently.
+    let mut safe = Timestamp(current(&client, id).await?.forgotten_at_ms);
+    if short < calm {
+        let lasting = calm.max(safe.since(clock::now())) + LOW_AFTER_CUTOVER;
+        let order = set(&client, id, millis(short), lasting, reason).await?;
+        client.begin_again();
+        let published_at = published(&client, dns.name.as_str(), order.index).await?;
+        let set_at = Timestamp(order.expires_at_ms).before(lasting);
+        safe = safe_at(&current(&client, id).await?, set_at, published_at);
+        note(&format!(
+            "service {id} has TTL {} until {} (override {})",
+            humanize::seconds(millis(short)),
+            humanize::moment(order.expires_at_ms),
+            order.id
+        ));
+    }
+    if safe > clock::now() {
+        note(&format!("waiting until {} for the old TTL to expire", humanize::moment(safe.0)));
+        wait_until(safe).await;
+    }
+    if current(&client, id).await?.served_ms > millis(short) {
+        let message = format!("no traffic was moved: the TTL of service {id} rose during the wait");
+        return Err(Failure::error(message).next(format!("holdfast events --service {id}")));
+    }
+    Ok(())
+}
+
+/// Reads the TTL that a service has now.
+async fn current(client: &Client, service: &ServiceId) -> Result<pb::Ttl, Failure> {
+    client.begin_again();
+    let entry = get(client, service, false).await?.service;
+    let ttl = entry.and_then(|entry| entry.status).and_then(|status| status.ttl);
+    ttl.ok_or_else(|| Failure::error(format!("service {service} has no TTL")))
+}
+
 async fn set(
     client: &Client,
     service: &ServiceId,
     to: u64,
-    args: &LowerArgs,
+    lasting: Duration,
+    reason: &str,
 ) -> Result<pb::SetOverrideResponse, Failure> {
     let message = pb::SetOverrideRequest {
         request_id: client.request_id(),
         service: service.to_string(),
         order: Some(pb::Order { order: Some(pb::order::Order::LowerTtlMs(to)) }),
-        reason: args.reason.clone(),
-        lasting_ms: millis(args.lasting),
+        reason: reason.to_owned(),
+        lasting_ms: millis(lasting),
         ticket: String::new(),
         override_rules: Vec::new(),
         failover: false,
