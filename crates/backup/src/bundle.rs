@@ -2,8 +2,10 @@
 //!
 //! It is for the day when nothing else is left, so `age` and `tar` alone open it.
 
-use std::io::Write;
+use std::io::{self, Write};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use holdfast_types::Timestamp;
 
 use crate::error::WriteError;
@@ -34,16 +36,35 @@ pub fn bundle(
     files: &[BundledFile],
     now: Timestamp,
 ) -> Result<(), WriteError> {
-    let headers: Vec<_> = files.iter().map(|file| header(file, now)).collect::<Result<_, _>>()?;
+    let headers = headers_of(files, now)?;
     let mut out = EncryptionKeys { recipients, sealer: None }.encrypt(None, out)?;
+    write_tar(&mut out, &headers, files)?;
+    Ok(out.finish()?.flush()?)
+}
+
+/// Returns files without secrets as an unencrypted `.tar.gz`. Errors: a name is too long.
+pub fn tar_gz(files: &[BundledFile], now: Timestamp) -> Result<Vec<u8>, WriteError> {
+    let mut out = GzEncoder::new(Vec::new(), Compression::default());
+    write_tar(&mut out, &headers_of(files, now)?, files)?;
+    Ok(out.finish()?)
+}
+
+fn headers_of(files: &[BundledFile], now: Timestamp) -> Result<Vec<[u8; BLOCK]>, WriteError> {
+    files.iter().map(|file| header(file, now)).collect()
+}
+
+fn write_tar(
+    out: &mut impl Write,
+    headers: &[[u8; BLOCK]],
+    files: &[BundledFile],
+) -> io::Result<()> {
     for (header, file) in headers.iter().zip(files) {
         out.write_all(header)?;
         out.write_all(&file.content)?;
         let length = file.content.len();
         out.write_all(&[0; BLOCK][..length.next_multiple_of(BLOCK) - length])?;
     }
-    out.write_all(&[0; 2 * BLOCK])?;
-    Ok(out.finish()?.flush()?)
+    out.write_all(&[0; 2 * BLOCK])
 }
 
 fn header(file: &BundledFile, now: Timestamp) -> Result<[u8; BLOCK], WriteError> {

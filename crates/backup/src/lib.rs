@@ -26,7 +26,7 @@ mod series;
 pub mod store;
 mod write;
 
-pub use bundle::{BundledFile, bundle};
+pub use bundle::{BundledFile, bundle, tar_gz};
 pub use catalog::{BackupCatalog, KeepingRules, head_of, series_of};
 pub use compat::*;
 pub use decrypt::{Outside, peek};

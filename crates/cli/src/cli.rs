@@ -189,6 +189,8 @@ pub(crate) enum Command {
     Events(events::Args),
     /// Diagnose problems, and suggest the next step for each.
     Doctor(doctor::Args),
+    /// Write diagnostics and configuration to an archive without secrets; works without a quorum.
+    SupportBundle(cluster::support_bundle::Args),
     /// Show gaps in service coverage, such as a missing second region, owner or drill.
     Coverage(coverage::Args),
     /// Test changes to a service against its recorded history.
@@ -438,6 +440,7 @@ mod tests {
         "dns dump --zone example.test",
         "events --follow --service shop",
         "doctor --exit-code",
+        "support-bundle support.tar.gz",
         "coverage --tier 0 --tier 1 --fail-under 90 -o json",
         "policy replay -f shop.yaml --since 30d --lose eu --exit-code",
         "policy replay -f shop.yaml --audit a.jsonl --before old.yaml",

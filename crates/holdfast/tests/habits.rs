@@ -87,7 +87,7 @@ const WITH_A_LEADER: &[Row] = &[
 ];
 
 /// A directory with certificates, for the first agent of a cluster whose second one never starts.
-fn half() -> Sandbox {
+pub(crate) fn half() -> Sandbox {
     let sandbox = Sandbox::prepared();
     let file = sandbox.dir.path().join("a1.toml");
     let text = std::fs::read_to_string(&file).expect("it is there");

@@ -15,5 +15,6 @@ mod regions;
 mod released;
 mod reports;
 mod sandbox;
+mod support_bundle;
 mod teams;
 mod warnings;

@@ -43,7 +43,7 @@ const GROUPS: &[(&str, &[&str])] = &[
         "CLUSTER AND SECURITY",
         &["cluster", "upgrade", "settings", "access", "token", "ca", "secret"],
     ),
-    ("OTHER", &["completion", "openapi", "version"]),
+    ("OTHER", &["support-bundle", "completion", "openapi", "version"]),
 ];
 
 /// Returns the command with a help text in groups.

@@ -10,6 +10,7 @@ mod reusable_token;
 pub(crate) mod settings;
 pub mod setup;
 mod status;
+pub(crate) mod support_bundle;
 pub mod token;
 pub(crate) mod upgrade;
 

@@ -19,6 +19,7 @@ pub mod ui;
 pub(crate) mod version;
 pub(crate) mod zones;
 
+use self::cluster::support_bundle;
 use crate::cli::Command;
 pub use crate::compat::command::*;
 use crate::failure::Failure;
@@ -86,6 +87,7 @@ pub(crate) async fn run(command: Command, session: &Session) -> Outcome {
         Command::WaitApplied(args) => zones::wait_applied::run(&args, session).await,
         Command::Events(args) => audit::events::run(args, session).await,
         Command::Doctor(args) => cluster::doctor::run(&args, session).await,
+        Command::SupportBundle(args) => Box::pin(support_bundle::run(&args, session)).await,
         Command::Coverage(args) => recovery::coverage::run(&args, session).await,
         Command::Policy(args) => failover::policy::run(args, session).await,
         Command::Openapi => openapi::run(session),

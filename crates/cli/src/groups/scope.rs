@@ -126,6 +126,7 @@ const SCOPES: &[(Scope, &[&str])] = &[
             "secret retire",
             "secret rotate",
             "service apply",
+            "support-bundle",
             "ui",
             "upgrade preflight",
             "upgrade run",

@@ -102,6 +102,11 @@ fn is_own(document: &Manifest, group: &str, global: &BTreeSet<(&str, String)>) -
     }
 }
 
+/// Returns all that one group stores now, including what it inherits.
+pub(crate) async fn of_group(client: Client) -> Result<Vec<Manifest>, Failure> {
+    Ok(declared(&Args { namespace: None, at: None }, client).await?.0)
+}
+
 async fn declared(args: &Args, mut client: Client) -> Result<Declared, Failure> {
     if let Some(at) = args.at {
         return history::declared_at(&client, at.0).await;
