@@ -114,6 +114,15 @@ fn reports_of_the_first_formulas_still_verify() {
     }
 }
 
+/// The release 7adf2b14 wrote the file, from the same log.
+#[test]
+fn reports_of_the_third_formulas_still_verify() {
+    let sandbox = with_first_reports();
+    save(&sandbox, "third.html", include_str!("first_reports/third.html.txt"));
+    let found = data(&sandbox, "report verify third.html --audit audit.jsonl");
+    assert_eq!(found["verified"], true, "{found}");
+}
+
 #[test]
 fn a_signature_names_its_signer_and_fits_only_its_report_and_authority() {
     let sandbox = with_first_reports();

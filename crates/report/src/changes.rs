@@ -76,7 +76,12 @@ impl Changes {
         let likely = likely_changes(&self.latest, &BTreeSet::from([service.clone()]), at);
         let is_near = |change: &OutsideChange| change.service.iter().all(|one| one == service);
         let (id, change) = likely.into_iter().find(|(_, change)| is_near(change))?;
-        Some(format!("{id}: {}", change.text))
+        Some(describe(*id, change))
+    }
+
+    /// Returns the service of each change of the period, and what [`Self::likeliest`] calls it.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = (Option<&ServiceId>, String)> {
+        self.listed.iter().map(|(id, change)| (change.service.as_ref(), describe(*id, change)))
     }
 
     pub(crate) fn kept(&self) -> usize {
@@ -98,4 +103,8 @@ impl Changes {
         };
         Sheet::new(&LAYOUT, self.listed.iter().map(row))
     }
+}
+
+fn describe(id: ChangeId, change: &OutsideChange) -> String {
+    format!("{id}: {}", change.text)
 }

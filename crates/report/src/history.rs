@@ -361,7 +361,7 @@ impl ServiceHistory {
 /// Returns the part of an outage in the present period, if the formulas list such parts.
 fn within(periods: &Periods, from: Timestamp, until: Timestamp) -> Option<(Timestamp, Timestamp)> {
     let (from, until) = (from.max(periods.present.from), until.min(periods.present.until));
-    (from < until && periods.formulas == Formulas::Third).then_some((from, until))
+    (from < until && periods.formulas >= Formulas::Third).then_some((from, until))
 }
 
 /// Returns the endpoint of an alert that one is down.

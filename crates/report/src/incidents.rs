@@ -37,9 +37,9 @@ const LAYOUT: Layout = Layout {
 pub(crate) struct Recorded {
     /// Those of its services that the scope covers.
     pub(crate) services: Vec<ServiceId>,
-    opened_at: Timestamp,
+    pub(crate) opened_at: Timestamp,
     closed_at: Option<Timestamp>,
-    cause: IncidentCause,
+    pub(crate) cause: IncidentCause,
     title: String,
 }
 

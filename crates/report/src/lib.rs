@@ -18,7 +18,10 @@
 //! What it deliberately does not do: read files, ask agents, or look at a clock.
 #![warn(missing_docs)]
 
+mod alerts;
 mod changes;
+mod composite;
+mod delivery;
 mod failover;
 mod failure;
 mod form;
@@ -31,6 +34,7 @@ mod objectives;
 mod pruned;
 mod recipe;
 mod recoveries;
+mod recurrence;
 mod reliability;
 mod reporting;
 mod request;
@@ -39,9 +43,11 @@ mod spread;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod toil;
 mod trail;
 mod what_if;
 
+pub use alerts::{AlertCounts, AlertReview};
 pub use form::{AvailabilityReport, ReportForm, csv_text, markdown_text};
 pub use interchange::{ImportError, ImportHints, ImportedSlos, export_openslo, import_objectives};
 pub use recipe::{LineDifference, OtherSource, ReportRecipe, first_difference};

@@ -75,6 +75,34 @@ const OF_SECOND: [(&str, &str); 2] = [
     ),
 ];
 
+/// What the fourth formulas add to the second.
+const OF_FOURTH: [(&str, &str); 6] = [
+    (
+        "journey",
+        "Down while too few of its services are up, by its rule at the end of the report and since that rule applies. Exclusions do not apply.",
+    ),
+    (
+        "failed change",
+        "A reported change that is the likeliest cause of a failure in the period. Its recovery is the time to mitigate that failure.",
+    ),
+    (
+        "failover success",
+        "Failovers that reached all queried servers in time / measured failovers. Superseded ones are not counted.",
+    ),
+    (
+        "recurrence",
+        "Failures or incidents with the same service and cause, if both periods together have at least two.",
+    ),
+    (
+        "transient alert",
+        "It resolved within 5 minutes without an acknowledgement. Alerts of severity info are not counted; muted ones are.",
+    ),
+    (
+        "manual action",
+        "A command by which a person acknowledges an alert, sets an override, pauses failover, or starts or controls a plan run.",
+    ),
+];
+
 /// The digest of each declared service and objective of a scope.
 #[derive(Debug, Default)]
 pub(crate) struct Declarations(BTreeMap<String, String>);
@@ -148,9 +176,10 @@ impl Method<'_> {
         ];
         let more: &[(&str, &str)] = match periods.formulas {
             Formulas::First => &OF_FIRST,
-            Formulas::Second | Formulas::Third => &OF_SECOND,
+            Formulas::Second | Formulas::Third | Formulas::Fourth => &OF_SECOND,
         };
-        let definitions = DEFINITIONS.iter().chain(more);
+        let newest = OF_FOURTH.iter().filter(|_| periods.formulas >= Formulas::Fourth);
+        let definitions = DEFINITIONS.iter().chain(more).chain(newest);
         let definitions = definitions.map(|&(subject, text)| (subject, Figure::text(text)));
         let rows = facts.into_iter().chain(definitions);
         Sheet::new(&LAYOUT, rows.map(|(subject, figure)| vec![Figure::text(subject), figure]))

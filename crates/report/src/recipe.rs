@@ -15,19 +15,19 @@ use crate::request::ReportRequest;
 
 /// Begin of a recipe.
 const MARK: &str = "holdfast-report:";
-/// The number of the third formulas in HTML with a summary. The other forms did not change.
-const WITH_SUMMARY: u32 = 4;
 
 /// Formulas and layouts of reports.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Formulas {
     /// Only to verify. Every scope lists what has no single service, and a lost verdict is a recovery.
     First = 1,
     /// Only to verify. They lack the intervals of downtime.
     Second = 2,
+    /// Only to verify. They lack the summary in HTML, journeys, and the review of operations.
+    Third = 3,
     /// Those of new reports.
     #[default]
-    Third = 3,
+    Fourth = 4,
 }
 
 /// How to compute a report again from the audit log.
@@ -46,9 +46,6 @@ pub struct ReportRecipe {
     /// The mark has them.
     #[serde(skip)]
     pub(crate) formulas: Formulas,
-    /// Whether it is HTML with a summary; the mark says so too.
-    #[serde(skip)]
-    pub(crate) has_summary: bool,
 }
 
 /// The part of another group's audit log that a report rests on.
@@ -73,21 +70,21 @@ impl ReportRecipe {
         let formulas = match number {
             1 => Formulas::First,
             2 => Formulas::Second,
-            3 | WITH_SUMMARY => Formulas::Third,
+            3 => Formulas::Third,
+            4 => Formulas::Fourth,
             number => return Err(ReportError::OtherFormulas(number)),
         };
         let word = rest.split(|one: char| !one.is_ascii_alphanumeric()).next().unwrap_or_default();
         let json = BASE32_NOPAD.decode(word.as_bytes()).map_err(|_| ReportError::NoRecipe)?;
         let recipe: Self = serde_json::from_slice(&json).map_err(|_| ReportError::NoRecipe)?;
-        Ok(Self { formulas, has_summary: number == WITH_SUMMARY, ..recipe })
+        Ok(Self { formulas, ..recipe })
     }
 }
 
 impl fmt::Display for ReportRecipe {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let json = serde_json::to_vec(self).map_err(|_| fmt::Error)?;
-        let number = if self.has_summary { WITH_SUMMARY } else { self.formulas as u32 };
-        write!(f, "{MARK}{number}:{}", BASE32_NOPAD.encode(&json))
+        write!(f, "{MARK}{}:{}", self.formulas as u8, BASE32_NOPAD.encode(&json))
     }
 }
 

@@ -74,7 +74,7 @@ pub(crate) struct Reliability<'a> {
 }
 
 impl Reliability<'_> {
-    fn incidents_in(&self, span: Span) -> impl Iterator<Item = &Recorded> {
+    pub(crate) fn incidents_in(&self, span: Span) -> impl Iterator<Item = &Recorded> {
         self.incidents.iter().flat_map(move |of_log| of_log.within(span)).map(|(_, one)| one)
     }
 
@@ -159,11 +159,11 @@ impl Reliability<'_> {
     }
 }
 
-fn failures(history: &ServiceHistory, span: Span) -> impl Iterator<Item = &Failure> {
+pub(crate) fn failures(history: &ServiceHistory, span: Span) -> impl Iterator<Item = &Failure> {
     history.failures.iter().filter(move |failure| span.contains(failure.judged.failed_at))
 }
 
-fn failovers(history: &ServiceHistory, span: Span) -> impl Iterator<Item = &Failover> {
+pub(crate) fn failovers(history: &ServiceHistory, span: Span) -> impl Iterator<Item = &Failover> {
     history.failovers.iter().filter(move |failover| span.contains(failover.at))
 }
 

@@ -10,8 +10,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_state::audit::chain::{Hash, Head, Record};
 use holdfast_types::{ServiceId, Timestamp};
 
-use crate::ReportError;
+use crate::alerts::{self, AlertReview};
 use crate::changes::Changes;
+use crate::composite::Composites;
 use crate::form::AvailabilityReport;
 use crate::history::{ServiceHistory, Setting};
 use crate::incidents::Incidents;
@@ -19,13 +20,15 @@ use crate::journey::{self, Journey, Trail};
 use crate::method::{Declarations, Method};
 use crate::objectives::Objectives;
 use crate::pruned::Pruned;
-use crate::recipe::{OtherSource, ReportRecipe};
+use crate::recipe::{Formulas, OtherSource, ReportRecipe};
 use crate::recoveries::Recoveries;
 use crate::reliability::Reliability;
 use crate::request::{Periods, ReportRequest};
 use crate::sheet::{Figure, Sheet, local};
 use crate::summary::Summary;
+use crate::toil::{self, Toil};
 use crate::trail::{Trails, handover, is_of_global_log};
+use crate::{ReportError, delivery, recurrence};
 
 /// Most failures, failovers, incidents and changes of a period and the one before it.
 const MOST_KEPT: usize = 1_000_000;
@@ -50,6 +53,9 @@ pub struct Reporting {
     incidents: Incidents,
     changes: Changes,
     recoveries: Recoveries,
+    composites: Composites,
+    alerts: AlertReview,
+    toil: Toil,
     declarations: Declarations,
     pruned: Pruned,
     trails: Trails,
@@ -88,6 +94,9 @@ impl Reporting {
             incidents: Incidents::default(),
             changes: Changes::default(),
             recoveries: Recoveries::default(),
+            composites: Composites::default(),
+            alerts: AlertReview::default(),
+            toil: Toil::default(),
             declarations: Declarations::default(),
             pruned: Pruned::default(),
         })
@@ -97,7 +106,6 @@ impl Reporting {
     pub fn again(recipe: &ReportRecipe) -> Result<Self, ReportError> {
         let mut reporting = Self::new(recipe.request.clone())?;
         reporting.periods.formulas = recipe.formulas;
-        reporting.periods.has_summary = recipe.has_summary;
         Ok(reporting)
     }
 
@@ -136,10 +144,15 @@ impl Reporting {
         if counts {
             self.declarations.record(record, scope);
             self.recoveries.record(content, periods.present, scope);
+            self.composites.record(content, scope);
         }
         counts |= self.objectives.record(content, periods, scope)?;
         if scope.lists(content.service.as_ref(), periods.formulas) {
             counts |= self.changes.record(content, periods.present);
+            self.toil.record(content, periods);
+            if periods.formulas >= Formulas::Fourth && periods.present.contains(content.at) {
+                self.alerts.record(content);
+            }
         }
         counts |= self.incidents.record(content, periods, scope);
         counts |= self.follow_service(record);
@@ -148,7 +161,7 @@ impl Reporting {
             self.is_global |= is_of_global_log(&content.event);
         }
         let others = self.incidents.kept() + self.changes.kept() + self.recoveries.kept();
-        if self.kept + self.trails.kept + others > MOST_KEPT {
+        if self.kept + self.trails.kept + self.alerts.kept() + others > MOST_KEPT {
             let what = "failures, failovers, incidents and changes";
             return Err(ReportError::TooMany { what, most: MOST_KEPT });
         }
@@ -225,14 +238,22 @@ impl Reporting {
         sheets.push(by_service);
         sheets.extend(Some(away).filter(|away| !away.rows.is_empty()));
         sheets.extend([reliability.times(), reliability.failures(), reliability.failovers()]);
-        sheets.extend(
-            (periods.formulas == crate::recipe::Formulas::Third).then(|| reliability.downtime()),
-        );
+        sheets.extend((periods.formulas >= Formulas::Third).then(|| reliability.downtime()));
         sheets.extend(joined(logs().flat_map(|log| log.recoveries.sheets())));
         sheets.extend(joined(logs().flat_map(|log| {
             let exclusions = log.objectives.exclusions(periods);
             [log.incidents.sheet(periods.present), log.changes.sheet(), exclusions]
         })));
+        let is_current = periods.formulas >= Formulas::Fourth;
+        if is_current {
+            sheets.extend(self.composites.sheet(&reliability));
+            sheets.extend([
+                delivery::sheet(&reliability, logs().map(|log| &log.changes)),
+                recurrence::sheet(&reliability),
+                alerts::sheet(logs().map(|log| &log.alerts)),
+                toil::sheet(logs().map(|log| &log.toil)),
+            ]);
+        }
         sheets.push(self.method(&others));
         let source = |other: &&OtherLog| OtherSource {
             group: other.group.clone(),
@@ -246,7 +267,7 @@ impl Reporting {
             title: format!("Availability of {} in {}", request.scope.title, periods.name),
             covers: self.covers(has_gap),
             zone: periods.zone.clone(),
-            summary: periods.has_summary.then(|| Summary::new(&reliability, &sheets)),
+            summary: is_current.then(|| Summary::new(&reliability, &sheets)),
             sheets,
             through: self.rests_on.length,
             others: (!journeys.is_empty()).then(|| others.iter().map(source).collect()),

@@ -99,8 +99,6 @@ pub(crate) struct Periods {
     pub(crate) ends_at: Timestamp,
     pub(crate) zone: TimeZone,
     pub(crate) formulas: Formulas,
-    /// False only to verify a report without a summary.
-    pub(crate) has_summary: bool,
 }
 
 impl Periods {
@@ -127,7 +125,6 @@ impl Periods {
             ends_at: whole.until,
             zone: TimeZone::get(&request.zone).map_err(|error| wrong(&error))?,
             formulas: Formulas::default(),
-            has_summary: true,
         })
     }
 

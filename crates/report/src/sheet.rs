@@ -39,6 +39,11 @@ impl Figure {
         Self::Count(count as u64)
     }
 
+    /// Returns the share of a part in a whole, which is absent if the whole is empty.
+    pub(crate) fn ratio(part: usize, whole: usize) -> Self {
+        Self::maybe((part as i64 * WHOLE).checked_div(whole as i64), Self::Share)
+    }
+
     /// Returns the figure of a value that may be absent.
     pub(crate) fn maybe<T>(value: Option<T>, figure: impl FnOnce(T) -> Self) -> Self {
         value.map_or(Self::Absent, figure)

@@ -113,7 +113,7 @@ fn counts(sheets: &[Sheet]) -> Vec<(String, String)> {
 }
 
 /// Returns the share of the declared time without downtime, rounded down.
-fn availability(Lifetime { declared, down }: Lifetime) -> Option<i64> {
+pub(crate) fn availability(Lifetime { declared, down }: Lifetime) -> Option<i64> {
     (i128::from(declared.saturating_sub(down)) * i128::from(WHOLE))
         .checked_div(declared.into())
         .and_then(|share| share.try_into().ok())

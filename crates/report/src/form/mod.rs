@@ -61,9 +61,7 @@ impl AvailabilityReport {
     pub fn written(&self, form: ReportForm) -> String {
         let (request, through, formulas) = (self.request.clone(), self.through, self.formulas);
         let others = self.others.clone();
-        let has_summary = form == ReportForm::Html && self.summary.is_some();
-        let recipe =
-            ReportRecipe { request, form, through, others, formulas, has_summary }.to_string();
+        let recipe = ReportRecipe { request, form, through, others, formulas }.to_string();
         match form {
             ReportForm::Markdown => markdown::written(self, &recipe),
             ReportForm::Html => undirected(&html::written(self, &recipe)),

@@ -5,4 +5,5 @@ mod interchange;
 mod moves;
 mod pruned;
 mod reports;
+mod review;
 mod what_if;

@@ -27,7 +27,7 @@ const FORMS: [ReportForm; 4] =
     [ReportForm::Markdown, ReportForm::Html, ReportForm::Csv, ReportForm::Json];
 const ODD: &str = "=1+1 <script>|[a](b) holdfast-report:1:AA";
 
-fn march() -> ReportRequest {
+pub(super) fn march() -> ReportRequest {
     let (period, zone) = ("2027-03".to_owned(), "UTC".to_owned());
     ReportRequest { period, zone, until: None, scope: ReportScope::all() }
 }
@@ -42,12 +42,12 @@ fn written(request: ReportRequest, records: &[Record], form: ReportForm) -> Stri
     fed(request, records).and_then(|one| one.report()).expect("there is a report").written(form)
 }
 
-fn data(request: ReportRequest, records: &[Record]) -> Value {
+pub(super) fn data(request: ReportRequest, records: &[Record]) -> Value {
     serde_json::from_str(&written(request, records, ReportForm::Json)).expect("it is JSON")
 }
 
 #[track_caller]
-fn has(row: &Value, expected: Value) {
+pub(super) fn has(row: &Value, expected: Value) {
     for (key, value) in expected.as_object().expect("it is an object") {
         assert_eq!(row.get(key), Some(value), "{key} of {row:#}");
     }
@@ -74,7 +74,7 @@ fn converge(group: &mut Group) {
 }
 
 /// `shop` is down for 10 minutes in February. In March it fails over once, and is down for an hour.
-fn two_months() -> (Group, IncidentId) {
+pub(super) fn two_months() -> (Group, IncidentId) {
     let mut group = Group::new();
     let slo = json!({ "service": "shop", "target": 99.9, "windows": ["month"] });
     group.declare(ResourceKind::Slo, "shop-up", slo);
@@ -342,10 +342,10 @@ fn a_target_that_was_lowered_within_the_period_is_shown_as_changed() {
 }
 
 #[test]
-fn html_has_a_summary_unless_its_recipe_predates_that() {
+fn the_summary_and_the_review_are_absent_if_the_recipe_predates_them() {
     let records = two_months().0.records;
     let [markdown, html, ..] = FORMS.map(|form| written(march(), &records, form));
-    assert!(markdown.contains("holdfast-report:3:") && html.contains("holdfast-report:4:"));
+    assert!(markdown.contains("holdfast-report:4:") && html.contains("holdfast-report:4:"));
     let summary = html.split("<h2 id=").next().expect("it has a start");
     for expected in ["</strong> availability", "<strong>1</strong> failover<", "<title>2027-03-"] {
         assert!(summary.contains(expected), "{expected}: {summary}");
@@ -355,6 +355,12 @@ fn html_has_a_summary_unless_its_recipe_predates_that() {
     records.iter().try_for_each(|record| reporting.record(record)).expect("they are a chain");
     let again = reporting.report().expect("there is a report").written(ReportForm::Html);
     assert!(again.contains("holdfast-report:3:") && !again.contains("svg"), "{again}");
+    for added in
+        ["Delivery stability", "Recurrence", "Alert quality", "Manual actions", "transient"]
+    {
+        assert!(html.contains(added) && !again.contains(added), "{added}");
+    }
+    assert!(again.contains("<h2 id=\"downtime\">"), "{again}");
 }
 
 #[test]

@@ -1,0 +1,113 @@
+//! Alert quality: how often each rule fired, and whether anybody had to act.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_ops::alert::{AlertKey, Severity};
+use holdfast_state::audit::chain::Content;
+use holdfast_state::log::event::Event;
+use holdfast_types::{ServiceId, Timestamp};
+
+use crate::sheet::{Figure, Layout, Sheet};
+
+/// An alert that ends sooner, without an acknowledgement, is transient.
+const TRANSIENT_WITHIN: Duration = Duration::from_secs(5 * 60);
+
+const LAYOUT: Layout = Layout {
+    key: "alert_quality",
+    title: "Alert quality",
+    if_empty: "No alert fired.",
+    columns: &[
+        ("rule", "rule"),
+        ("fired", "fired"),
+        ("acknowledged", "acknowledged"),
+        ("transient", "transient"),
+        ("acknowledged_percent", "share acknowledged"),
+        ("transient_percent", "share transient"),
+    ],
+};
+
+/// What became of the alerts of a rule.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AlertCounts {
+    /// Times that an alert started firing.
+    pub fired: usize,
+    /// Those that somebody acknowledged while they fired.
+    pub acknowledged: usize,
+    /// Those that resolved within 5 minutes without an acknowledgement.
+    pub transient: usize,
+}
+
+/// Counts the alerts of severity warning or higher in a sequence of audit records.
+#[derive(Debug, Default)]
+pub struct AlertReview {
+    /// Start of each counted alert that is neither acknowledged nor resolved.
+    pending: BTreeMap<AlertKey, Timestamp>,
+    counts: BTreeMap<(String, Option<ServiceId>), AlertCounts>,
+}
+
+impl AlertReview {
+    /// Takes the next record. Alerts that started before the first record are ignored.
+    pub fn record(&mut self, content: &Content) {
+        match &content.event {
+            Event::AlertBegan { key, severity } if *severity >= Severity::Warning => {
+                self.pending.insert(key.clone(), content.at);
+                self.counts_of(key).fired += 1;
+            }
+            Event::AlertAcknowledged { key, withdrawn: false, .. }
+                if self.pending.contains_key(key) =>
+            {
+                self.pending.remove(key);
+                self.counts_of(key).acknowledged += 1;
+            }
+            Event::AlertEnded { key } => {
+                let began = self.pending.remove(key);
+                if began.is_some_and(|began| content.at.since(began) < TRANSIENT_WITHIN) {
+                    self.counts_of(key).transient += 1;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns each rule with a service that it fired for, and the counts of both together.
+    pub fn counts(&self) -> impl Iterator<Item = (&str, Option<&ServiceId>, AlertCounts)> {
+        self.counts.iter().map(|((rule, service), n)| (rule.as_str(), service.as_ref(), *n))
+    }
+
+    pub(crate) fn kept(&self) -> usize {
+        self.pending.len() + self.counts.len()
+    }
+
+    fn counts_of(&mut self, key: &AlertKey) -> &mut AlertCounts {
+        // All external alerts are of one family, so their rule includes the name that follows it.
+        let end = if key.is_external() && key.hidden().is_none() { ':' } else { '/' };
+        let rule = key.as_str().split(end).next().unwrap_or_default();
+        self.counts.entry((rule.to_owned(), key.service())).or_default()
+    }
+}
+
+/// Returns one row for each rule, the noisiest first.
+pub(crate) fn sheet<'a>(reviews: impl Iterator<Item = &'a AlertReview>) -> Sheet {
+    let mut rules: BTreeMap<&str, AlertCounts> = BTreeMap::new();
+    for (rule, _, counts) in reviews.flat_map(|review| review.counts()) {
+        let sum = rules.entry(rule).or_default();
+        sum.fired += counts.fired;
+        sum.acknowledged += counts.acknowledged;
+        sum.transient += counts.transient;
+    }
+    let mut rules = Vec::from_iter(rules);
+    rules.sort_by_key(|(_, n)| Reverse((n.transient, n.fired - n.acknowledged)));
+    let rows = rules.into_iter().map(|(rule, AlertCounts { fired, acknowledged, transient })| {
+        vec![
+            Figure::text(rule),
+            Figure::count(fired),
+            Figure::count(acknowledged),
+            Figure::count(transient),
+            Figure::ratio(acknowledged, fired),
+            Figure::ratio(transient, fired),
+        ]
+    });
+    Sheet::new(&LAYOUT, rows)
+}

@@ -1,0 +1,93 @@
+//! Delivery stability: how many changes were followed by a failure, and how many failovers converged.
+
+use std::collections::BTreeMap;
+
+use holdfast_failover::propagation::Ending;
+
+use crate::changes::Changes;
+use crate::failure::Failure;
+use crate::reliability::{Reliability, failovers, failures};
+use crate::sheet::{Figure, Layout, Sheet};
+use crate::spread::Spread;
+
+const LAYOUT: Layout = Layout {
+    key: "delivery",
+    title: "Delivery stability",
+    if_empty: "No change was reported, and no failover was measured.",
+    columns: &[
+        ("service", "service"),
+        ("changes", "changes"),
+        ("failed_changes", "failed"),
+        ("change_failure_percent", "change failure rate"),
+        ("median_recovery_ms", "median recovery"),
+        ("measured_failovers", "measured failovers"),
+        ("failover_success_percent", "failover success rate"),
+    ],
+};
+
+/// Subjects of the rows that are not about one service. The name of a service has no space.
+const ALL: &str = "all services";
+const NONE: &str = "no service";
+
+#[derive(Debug, Default)]
+struct Tally {
+    changes: usize,
+    failed_changes: usize,
+    /// Milliseconds to mitigate each failure that followed one of the changes.
+    recoveries: Vec<u64>,
+    failovers: usize,
+    converged: usize,
+}
+
+impl Tally {
+    fn add_change(&mut self, failures: &[&Failure]) {
+        self.changes += 1;
+        self.failed_changes += usize::from(!failures.is_empty());
+        self.recoveries.extend(failures.iter().filter_map(|failure| failure.to_mitigate()));
+    }
+
+    fn add_failover(&mut self, ending: Ending) {
+        self.failovers += 1;
+        self.converged += usize::from(ending == Ending::Converged);
+    }
+
+    fn row(&self, subject: &str) -> Vec<Figure> {
+        vec![
+            Figure::text(subject),
+            Figure::count(self.changes),
+            Figure::count(self.failed_changes),
+            Figure::ratio(self.failed_changes, self.changes),
+            Figure::maybe(Spread::of(&self.recoveries), |spread| Figure::Delay(spread.median)),
+            Figure::count(self.failovers),
+            Figure::ratio(self.converged, self.failovers),
+        ]
+    }
+}
+
+/// Returns the total, and then a row for each service with a change or a measured failover.
+pub(crate) fn sheet<'a>(of: &Reliability<'_>, logs: impl Iterator<Item = &'a Changes>) -> Sheet {
+    let (mut total, mut tallies) = (Tally::default(), BTreeMap::<String, Tally>::new());
+    let mut blamed: BTreeMap<&str, Vec<&Failure>> = BTreeMap::new();
+    for (service, history) in of.services {
+        for failure in failures(history, of.periods.present) {
+            if let Some(change) = &failure.likely_change {
+                blamed.entry(change.as_str()).or_default().push(failure);
+            }
+        }
+        let measured = failovers(history, of.periods.present);
+        let endings = measured.filter_map(|one| Some(one.followed.as_ref()?.ending));
+        for ending in endings.filter(|ending| *ending != Ending::Superseded) {
+            total.add_failover(ending);
+            tallies.entry(service.to_string()).or_default().add_failover(ending);
+        }
+    }
+    for (service, description) in logs.flat_map(|changes| changes.listed()) {
+        let caused = blamed.remove(description.as_str()).unwrap_or_default();
+        let subject = service.map_or_else(|| NONE.to_owned(), ToString::to_string);
+        total.add_change(&caused);
+        tallies.entry(subject).or_default().add_change(&caused);
+    }
+    let first = (!tallies.is_empty()).then(|| total.row(ALL));
+    let rows = tallies.iter().map(|(subject, tally)| tally.row(subject));
+    Sheet::new(&LAYOUT, first.into_iter().chain(rows))
+}
