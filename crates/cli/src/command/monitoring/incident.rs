@@ -2,7 +2,7 @@
 
 mod edit;
 mod factors;
-mod followup;
+pub(crate) mod followup;
 mod handoff;
 mod placeholders;
 mod postmortem;
@@ -162,7 +162,7 @@ async fn list(args: &ListArgs, session: &Session) -> Outcome {
 }
 
 /// Reads the open incidents, and with `closed` also the others.
-async fn all(
+pub(crate) async fn all(
     client: &Client,
     closed: bool,
     stale: bool,

@@ -2,6 +2,7 @@
 
 pub(crate) mod declared;
 pub(crate) mod figures;
+pub(crate) mod forecast;
 mod interchange;
 mod show;
 mod simulate;

@@ -1,19 +1,25 @@
-//! `holdfast coverage`: what services lack for the day of a failure, with a score for each tier.
+//! `holdfast coverage`: what services lack for the day of a failure, with a score for each tier
+//! and one ranked backlog.
 //!
 //! ```text
 //! services, objectives, failovers, plans ─▶ inventory ─▶ gaps ─▶ scores, and one line of `doctor`
+//! gaps, targets, SLAs, follow-ups, alerts ─▶ waivers ─▶ backlog
 //! ```
 //!
 //! The services of all groups are scored together, unless `--in` names one.
 //!
 //! A score is the share of the criteria that apply and are met. What nobody could look at counts neither way.
 
+mod backlog;
 mod cluster;
 pub(crate) mod gaps;
 pub(crate) mod inventory;
 mod plans;
+mod signals;
+mod targets;
 #[cfg(test)]
 pub(crate) mod tests;
+mod waivers;
 
 use std::collections::BTreeMap;
 
@@ -25,6 +31,7 @@ use crate::failure::Failure;
 use crate::humanize;
 use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
+use backlog::Backlog;
 use gaps::{Assessed, Gap};
 
 /// Arguments of `coverage`.
@@ -39,7 +46,7 @@ pub(crate) struct Args {
     /// Fail if a tier scores less than this, or if something could not be checked.
     #[arg(long, value_parser = clap::value_parser!(u8).range(0..=100), value_name = "PERCENT")]
     fail_under: Option<u8>,
-    /// Number of gaps to show in the table, most important first; JSON and CSV include all.
+    /// Number of findings and of waivers to show, most important first; JSON includes all.
     #[arg(long, default_value_t = 50, value_name = "N")]
     limit: usize,
     /// Read the agent's local state, which may be stale; works without a quorum.
@@ -72,7 +79,12 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     let is_wanted = |tier: u8| args.tier.contains(&tier);
     all.retain(|one| args.tier.is_empty() || tier_of(one).is_some_and(is_wanted));
-    session.out.page(&page(&all, &stock.unchecked, args.limit))?;
+    let is_filtered = !args.tier.is_empty() || !args.namespace.is_empty();
+    let backlog = Backlog::of(&all, &stock.inventories, is_filtered);
+    let shown = page(&all, &backlog, &stock.unchecked, args.limit)
+        .with("backlog_unchecked", json!(stock.unlisted))
+        .warnings(stock.unlisted.iter().cloned());
+    session.out.page(&shown)?;
     if let Some(least) = args.fail_under {
         stock.absent.clone().map_or(Ok(()), Err)?;
         check(&all, &stock.unchecked, least)?;
@@ -119,7 +131,7 @@ fn check(all: &[Assessed<'_>], unchecked: &[String], least: u8) -> Result<(), Fa
     }
 }
 
-fn page(all: &[Assessed<'_>], unchecked: &[String], limit: usize) -> Page {
+fn page(all: &[Assessed<'_>], backlog: &Backlog<'_>, unchecked: &[String], limit: usize) -> Page {
     let mut tiers = Table::new(["TIER", "SERVICES", "GAPS", "SCORE"]);
     let mut tier_data = Vec::new();
     for (tier, score) in scores(all) {
@@ -144,21 +156,28 @@ fn page(all: &[Assessed<'_>], unchecked: &[String], limit: usize) -> Page {
     let data: Vec<Value> = data.collect();
     let count = data.len();
     let page = Page::new(json!({ "tiers": tier_data, "gaps": data, "unchecked": unchecked }))
+        .with("backlog", backlog.data())
+        .with("waivers", backlog.waiver_data())
         .rows(gap_table(gaps()))
         .warnings(unchecked.iter().cloned());
     if all.is_empty() {
         return page.text("no services");
     }
-    let (page, services) = (page.table(tiers), humanize::count(all.len(), "service"));
-    if count == 0 {
-        return page.text(format!("{services}, no gaps"));
+    let mut page = page.table(tiers);
+    for table in [backlog.table(limit), backlog.waiver_table(limit)] {
+        if !table.is_empty() {
+            page = page.text("\n").table(table);
+        }
     }
-    let more = match count > limit {
-        true => format!(", {limit} shown; all of them: holdfast coverage -o csv"),
-        false => String::new(),
-    };
-    let summary = format!("{services}, {}{more}", humanize::count(count, "gap"));
-    page.text("\n").table(gap_table(gaps().take(limit))).text(summary)
+    let mut summary = vec![humanize::count(all.len(), "service")];
+    summary.push(if count == 0 { "no gaps".to_owned() } else { humanize::count(count, "gap") });
+    if backlog.count() > count {
+        summary.push(humanize::count(backlog.count() - count, "other finding"));
+    }
+    if backlog.count() > limit {
+        summary.push(format!("{limit} shown; all of them: holdfast coverage -o json"));
+    }
+    page.text(summary.join(", "))
 }
 
 fn tier_cell(tier: Option<u8>) -> Cell {

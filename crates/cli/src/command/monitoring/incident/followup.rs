@@ -66,7 +66,7 @@ pub(crate) struct ListArgs {
 
 /// A follow-up that is not done.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Open<'a> {
+pub(crate) struct Open<'a> {
     /// Incident after which it remains.
     pub incident: &'a pb::Incident,
     /// The follow-up.
@@ -103,7 +103,7 @@ fn loads<'a>(all: &[Open<'a>]) -> Vec<(&'a str, Load)> {
 }
 
 /// The open follow-ups of these incidents: the most overdue first, and those without a day last.
-pub(super) fn open(incidents: &[pb::Incident], now: u64) -> Vec<Open<'_>> {
+pub(crate) fn open(incidents: &[pb::Incident], now: u64) -> Vec<Open<'_>> {
     let all = incidents.iter().flat_map(|incident| {
         let left = incident.follow_ups.iter().filter(|task| task.done_at_ms.is_none());
         left.map(move |task| {
@@ -122,7 +122,7 @@ pub(super) fn open(incidents: &[pb::Incident], now: u64) -> Vec<Open<'_>> {
 
 impl Open<'_> {
     /// The follow-up in one line: `add an uplink (ben), 3d00h overdue, after 812`.
-    pub(super) fn line(&self) -> String {
+    pub(crate) fn line(&self) -> String {
         let (task, incident) = (self.task, self.incident.id);
         let late = self.overdue_ms.map(|late| format!(", {} overdue", humanize::duration(late)));
         let late = late.unwrap_or_default();

@@ -5,12 +5,13 @@ use holdfast_types::ResourceName;
 use holdfast_wire::pb::v1 as pb;
 
 use super::figures::{amount, burn, condition_cell, percent, share};
+use super::forecast::at_average_rate;
 use crate::client::{Client, rpc, slos};
-use crate::humanize;
 use crate::output::{Cell, Page, Table, Tone, json, note, shown};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::read;
 use crate::survey::leader_view;
+use crate::{clock, humanize};
 
 /// Coverage below which figures say too little.
 const ENOUGH: f64 = 0.9;
@@ -81,6 +82,7 @@ fn page(answer: &pb::GetSloResponse) -> Page {
         .text(shown(&slo.description))
         .warnings(problem.map(|problem| format!("no events from Prometheus: {problem}")))
         .warnings(slo.windows.iter().flat_map(doubts))
+        .warnings(slo.windows.iter().filter_map(|window| forecast(&slo, window)))
         .table(windows(&slo));
     for table in [rules(&answer.burn_rules), exclusions(&answer.exclusions), series(&answer.series)]
     {
@@ -97,6 +99,11 @@ fn doubts(window: &pb::SloWindowFigures) -> Option<String> {
     let coverage = percent(figures.coverage);
     (figures.availability.is_some() && figures.coverage < ENOUGH)
         .then(|| format!("{name}: insufficient data, because only {coverage} of the time has any"))
+}
+
+fn forecast(slo: &pb::SloSummary, window: &pb::SloWindowFigures) -> Option<String> {
+    let at = at_average_rate(slo, window, clock::now())?;
+    Some(format!("{}: at the average rate so far, the budget runs out at {at}", window.window))
 }
 
 fn windows(slo: &pb::SloSummary) -> Table {

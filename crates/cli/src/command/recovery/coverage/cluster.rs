@@ -6,6 +6,7 @@ use holdfast_types::ServiceId;
 
 use super::gaps::{self, Assessed};
 use super::inventory::{self, Inventory};
+use super::signals::Signals;
 use crate::client::Client;
 use crate::failure::Failure;
 use crate::groups::{in_all, unanswered};
@@ -13,9 +14,11 @@ use crate::groups::{in_all, unanswered};
 /// What the groups said.
 #[derive(Debug, Default)]
 pub(super) struct GroupInventories {
-    inventories: Vec<Inventory>,
+    pub inventories: Vec<Inventory>,
     /// What could not be looked at, and why.
     pub unchecked: Vec<String>,
+    /// What only the backlog lacks, and why; that fails no gate.
+    pub unlisted: Vec<String>,
     /// Why no gate passes: the first group whose services are missing.
     pub absent: Option<Failure>,
 }
@@ -26,7 +29,11 @@ pub(super) async fn take(
     namespace: &str,
     stale: bool,
 ) -> Result<GroupInventories, Failure> {
-    let asking = async |mut group: Client| inventory::take(&mut group, namespace, stale).await;
+    let asking = async |mut group: Client| -> Result<Inventory, Failure> {
+        let mut inventory = inventory::take(&mut group, namespace, stale).await?;
+        inventory.signals = Signals::read(&mut group, &inventory, stale).await;
+        Ok(inventory)
+    };
     GroupInventories::of(in_all(client, asking).await)
 }
 
@@ -47,6 +54,7 @@ impl GroupInventories {
                         false => format!("group {name}: {why}"),
                     };
                     stock.unchecked.extend(inventory.unchecked.iter().map(named));
+                    stock.unlisted.extend(inventory.signals.unchecked.iter().map(named));
                     stock.inventories.push(inventory);
                 }
                 Err(failure) => {

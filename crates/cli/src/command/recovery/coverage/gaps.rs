@@ -8,6 +8,7 @@ use holdfast_types::spec::{Service, Tier, drill_cadence};
 use holdfast_types::time::spelled;
 
 use super::inventory::Inventory;
+use super::waivers::Waiver;
 use crate::humanize;
 
 /// Endpoints or services that a gap names.
@@ -68,6 +69,8 @@ pub(crate) struct Assessed<'a> {
     /// Number of criteria that apply to it, and were looked at.
     pub criteria: usize,
     pub gaps: Vec<Gap>,
+    /// Gaps that count as met while their waiver applies.
+    pub waived: Vec<Gap>,
 }
 
 /// How a service does by one criterion.
@@ -92,7 +95,7 @@ pub(super) fn assess_among<'a>(
 ) -> Vec<Assessed<'a>> {
     let mut all = Vec::with_capacity(inventory.services.len());
     for (service, shortfall) in &inventory.services {
-        let mut one = Assessed { service, criteria: 0, gaps: Vec::new() };
+        let mut one = Assessed { service, criteria: 0, gaps: Vec::new(), waived: Vec::new() };
         for (criterion, judged) in [
             (Criterion::RecoveryTime, recovery_time(service, shortfall)),
             (Criterion::Redundancy, redundancy(service)),
@@ -108,7 +111,10 @@ pub(super) fn assess_among<'a>(
         ] {
             one.criteria += usize::from(!matches!(judged, Judged::Aside));
             if let Judged::Lacks(text, next) = judged {
-                one.gaps.push(Gap { criterion, text, next });
+                let waiver = Waiver::of(service, criterion.label());
+                let is_waived = waiver.is_some_and(|waiver| waiver.applies(inventory.now));
+                let list = if is_waived { &mut one.waived } else { &mut one.gaps };
+                list.push(Gap { criterion, text, next });
             }
         }
         all.push(one);

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_failover::decision::{Basis, Cause};
-use holdfast_ops::resource::{ResourceKind, ResourceSpec};
+use holdfast_ops::resource::{ResourceKind, ResourceSpec, Slo};
 use holdfast_state::audit::chain::Record;
 use holdfast_state::log::event::Event;
 use holdfast_types::spec::{Service, drill_cadence};
-use holdfast_types::{ServiceId, Timestamp};
+use holdfast_types::{ResourceName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
 use super::plans::Preparation;
+use super::signals::Signals;
 use crate::client::Client;
 use crate::clock;
 use crate::command::audit;
@@ -31,6 +32,10 @@ pub(crate) struct Inventory {
     pub is_whole: bool,
     /// Services with an objective; `None` if nobody told.
     pub measured: Option<BTreeSet<ServiceId>>,
+    /// The SLOs of all namespaces.
+    pub slos: BTreeMap<ResourceName, Slo>,
+    /// What only the backlog needs; [`take`] leaves it empty.
+    pub signals: Signals,
     /// Time of each service's last failover.
     pub failovers: BTreeMap<ServiceId, Timestamp>,
     /// Time from which on all failovers are known; `None` if nobody told.
@@ -57,8 +62,11 @@ pub(crate) async fn take(
         is_whole: namespace.is_empty(),
         ..Inventory::default()
     };
-    match measured(client, stale).await {
-        Ok(measured) => inventory.measured = Some(measured),
+    match slos(client, stale).await {
+        Ok(slos) => {
+            inventory.measured = Some(slos.values().map(|slo| slo.service.clone()).collect());
+            inventory.slos = slos;
+        }
         Err(failure) => {
             inventory.unchecked.push(format!("SLOs are not checked: {}", failure.message()));
         }
@@ -75,14 +83,15 @@ pub(crate) async fn take(
     Ok(inventory)
 }
 
-async fn measured(client: &mut Client, stale: bool) -> Result<BTreeSet<ServiceId>, Failure> {
-    let mut measured = BTreeSet::new();
+async fn slos(client: &mut Client, stale: bool) -> Result<BTreeMap<ResourceName, Slo>, Failure> {
+    let mut slos = BTreeMap::new();
     for entry in resources::all(client, Some(ResourceKind::Slo), stale).await? {
-        if let ResourceSpec::Slo(slo) = resources::resource(&entry)?.spec {
-            measured.insert(slo.service);
+        let resource = resources::resource(&entry)?;
+        if let ResourceSpec::Slo(slo) = resource.spec {
+            slos.insert(resource.name, slo);
         }
     }
-    Ok(measured)
+    Ok(slos)
 }
 
 impl Inventory {

@@ -49,6 +49,7 @@ pub(crate) fn inventory(replacements: &[(&str, &str)]) -> Inventory {
         unchecked: Vec::new(),
         preparation: plans::Preparation::default(),
         services: vec![(shop, String::new())],
+        ..Inventory::default()
     }
 }
 
@@ -176,12 +177,14 @@ fn each_tier_has_a_score_that_fail_under_holds() {
     let mut cluster = inventory(&[("tier: 0", "tier: 2"), ("team: pay, ", "")]);
     cluster.services.extend(inventory(&[]).services);
     let all = assess(&cluster);
-    let text = page(&all, &[], 50).render(Format::Table, false).expect("printable");
+    let text = page(&all, &Backlog::of(&all, &[], false), &[], 50)
+        .render(Format::Table, false)
+        .expect("printable");
     let expected = "TIER  SERVICES  GAPS  SCORE\n\
         0     1         0     100 %\n\
         2     1         1     87 %\n\n\
-        SERVICE  TIER  GAP    FINDING\n\
-        shop     2     owner  no team owns it → add owner.team: holdfast get service shop --manifest yaml\n\
+        SERVICE  TIER  OWNER  KIND   FINDING\n\
+        shop     2     -      owner  no team owns it → add owner.team: holdfast get service shop --manifest yaml\n\
         2 services, 1 gap\n";
     assert_eq!(text, expected);
     assert_eq!(check(&all, &[], 87), Ok(()));
@@ -195,7 +198,8 @@ fn each_tier_has_a_score_that_fail_under_holds() {
 fn people_see_the_first_gaps_of_many_services_and_programs_get_all() {
     let mut cluster = inventory(&[("team: pay, ", "")]);
     cluster.services = vec![cluster.services[0].clone(); 20_000];
-    let page = page(&assess(&cluster), &[], 50);
+    let all = assess(&cluster);
+    let page = page(&all, &Backlog::of(&all, &[], false), &[], 50);
     let text = page.render(Format::Table, false).expect("printable");
     assert_eq!(text.lines().count(), 55);
     assert!(text.contains("20000 services, 20000 gaps, 50 shown"), "{text}");
