@@ -1,9 +1,12 @@
 //! The manual is one book: every page is in its table of contents, and every link has a target.
+//! The templates name only commands and manifest keys that exist.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use holdfast_tests::workspace;
+use holdfast_tests::process::run;
+use holdfast_tests::{holdfast, workspace};
 
 fn pages(folder: &Path, found: &mut BTreeMap<PathBuf, String>) {
     for entry in folder.read_dir().expect("the folder is readable") {
@@ -78,4 +81,55 @@ fn every_page_is_in_the_table_of_contents() {
     let missing: Vec<_> =
         all.keys().filter(|path| **path != summary && !listed.contains(*path)).collect();
     assert!(missing.is_empty(), "docs/SUMMARY.md lacks {missing:#?}");
+}
+
+/// The inline code of the templates.
+fn template_spans() -> BTreeSet<String> {
+    let mut templates = BTreeMap::new();
+    pages(&workspace().join("docs/templates"), &mut templates);
+    // A closing fence counts as prose, but has no text between its backticks.
+    let lines = templates.values().flat_map(|page| prose(page));
+    lines.flat_map(|line| line.split('`').skip(1).step_by(2)).map(str::to_owned).collect()
+}
+
+#[test]
+fn templates_name_only_manifest_keys_that_exist() {
+    // The reference's tables are generated from the parser, and their markers name the kind.
+    let (mut kind, mut known) = ("", BTreeSet::new());
+    for line in include_str!("../../docs/manifests.md").lines() {
+        if let Some(marker) = line.strip_prefix("<!-- generated: ") {
+            kind = marker.split(['.', ' ']).next().unwrap_or_default();
+        } else if let Some((key, _)) = line.strip_prefix("| `").and_then(|row| row.split_once('`'))
+        {
+            known.insert(format!("{kind}.{key}"));
+        }
+    }
+    let mut keys = template_spans();
+    keys.retain(|span| span.starts_with(char::is_uppercase) && span.contains('.'));
+    assert!(keys.len() > 30, "the keys were not found: {keys:?}");
+    let unknown: Vec<_> = keys.difference(&known).collect();
+    assert!(unknown.is_empty(), "docs/manifests.md lacks {unknown:?}");
+}
+
+#[test]
+fn templates_name_only_commands_and_flags_that_exist() {
+    const USAGE_ERROR: i32 = 64;
+    let empty = tempfile::tempdir().expect("a directory can be created");
+    let binary = holdfast().expect("the binary is built");
+    let spans = template_spans();
+    let commands: Vec<_> = spans.iter().filter_map(|span| span.strip_prefix("holdfast ")).collect();
+    assert!(commands.len() > 30, "the commands were not found: {commands:?}");
+    for command in commands {
+        let parts = command.split('"').enumerate();
+        let words = parts.flat_map(|(index, part)| match index % 2 {
+            0 => part.split_whitespace().collect(),
+            _ => vec![part],
+        });
+        // Without its context, a valid command fails before it reaches an agent. `demo` needs none.
+        let last = if command == "demo" { "--help" } else { "--context=missing.toml" };
+        let mut line = Command::new(&binary);
+        line.args(words).arg(last).env_clear().current_dir(empty.path());
+        let out = run(&mut line).expect("the binary runs");
+        assert_ne!(out.code, USAGE_ERROR, "holdfast {command}: {}", out.stderr);
+    }
 }

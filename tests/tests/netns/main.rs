@@ -60,6 +60,7 @@ mod pools;
 mod power;
 mod production;
 mod propagation;
+mod recipes;
 mod recursors;
 mod rejoining;
 mod replacements;
