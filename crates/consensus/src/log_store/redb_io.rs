@@ -6,7 +6,8 @@
 //!
 //! The thread has the [engine](super::engine) write all waiting jobs in order, and calls their
 //! `done`s after the sync. Each write is atomic, so a crash leaves exactly a prefix of the jobs.
-//! When the thread becomes idle, everything moves from the journal to the database.
+//! When the thread becomes idle, everything moves from the journal to the database. Under
+//! sustained load it [waits longer](Load) for that, because the next batch would queue behind it.
 //!
 //! `Committed` marks cost no fsync of their own while there are jobs. Every [`MARK_PAUSE`], the
 //! newest one is written with the next job. The last one is written when the thread becomes idle.
@@ -37,6 +38,11 @@ const QUEUE_LIMIT: usize = 1024;
 const MARK_PAUSE: Duration = Duration::from_millis(100);
 /// The time without jobs after which the thread writes the last mark and becomes idle.
 const REST_AFTER: Duration = Duration::from_millis(20);
+/// The same under sustained load. A mark then waits no longer than it does between jobs.
+const LOADED_REST_AFTER: Duration = MARK_PAUSE;
+/// The number of writes in a row, each within [`LOADED_REST_AFTER`] of the last, that is sustained
+/// load.
+const SUSTAINED_WRITES: u32 = 8;
 /// The time after which an idle thread checks again whether the file still exists.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
 
@@ -67,6 +73,26 @@ struct Mark {
     job: Option<Job>,
     /// True while the thread is idle, so that a new mark has to wake it.
     resting: bool,
+}
+
+/// Detects sustained load, under which a pause between two batches is not idleness.
+#[derive(Default)]
+struct Load {
+    last_write: Option<Instant>,
+    writes_in_a_row: u32,
+}
+
+impl Load {
+    fn record_write(&mut self, now: Instant) {
+        let before = self.last_write.replace(now);
+        let follows = before.is_some_and(|before| now - before <= LOADED_REST_AFTER);
+        self.writes_in_a_row = if follows { self.writes_in_a_row.saturating_add(1) } else { 1 };
+    }
+
+    /// Returns the time without jobs after which the thread becomes idle.
+    fn rest_after(&self) -> Duration {
+        if self.writes_in_a_row >= SUSTAINED_WRITES { LOADED_REST_AFTER } else { REST_AFTER }
+    }
 }
 
 impl Queue {
@@ -187,8 +213,9 @@ fn write_loop(engine: &Engine, tasks: &Receiver<Task>, places: &Semaphore, mark:
     let mut marked = Instant::now();
     let mut open = true;
     let mut resting = false;
+    let mut load = Load::default();
     while open {
-        let pause = if resting { LOOK_EVERY } else { REST_AFTER };
+        let pause = if resting { LOOK_EVERY } else { load.rest_after() };
         let first = tasks.recv_timeout(pause);
         if resting && matches!(first, Err(RecvTimeoutError::Timeout)) {
             if engine.keep_name() {
@@ -211,6 +238,9 @@ fn write_loop(engine: &Engine, tasks: &Receiver<Task>, places: &Semaphore, mark:
         let mut group: Vec<Job> =
             first.ok().into_iter().chain(tasks.try_iter().take(waiting)).filter_map(job).collect();
         let freed = group.len();
+        if freed > 0 {
+            load.record_write(Instant::now());
+        }
         group.extend(mark);
         if !engine.commit(group, quiet || !open) {
             return;
@@ -225,6 +255,25 @@ mod tests {
 
     use super::super::rescue::Named;
     use super::*;
+
+    /// Counts the pauses between writes, in milliseconds, during which the thread becomes idle.
+    fn rests(load: &mut Load, now: &mut Instant, pauses: &[u64]) -> usize {
+        let mut rests = 0;
+        for pause in pauses.iter().copied().map(Duration::from_millis) {
+            load.record_write(*now);
+            rests += usize::from(pause > load.rest_after());
+            *now += pause;
+        }
+        rests
+    }
+
+    #[test]
+    fn pauses_between_the_batches_of_sustained_load_cost_no_transaction() {
+        let (mut load, mut now) = (Load::default(), Instant::now());
+        assert_eq!(rests(&mut load, &mut now, &[30; 100]), 7, "until the load is detected");
+        assert_eq!(rests(&mut load, &mut now, &[101]), 1, "the load has ended");
+        assert_eq!(rests(&mut load, &mut now, &[21, 500, 21]), 3, "single writes do not wait");
+    }
 
     /// Many words to the thread, so that it is busy with them when the mark is left and the word of it comes last.
     #[test]
