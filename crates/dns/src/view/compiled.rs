@@ -243,6 +243,14 @@ impl<'a> Node<'a> {
     }
 }
 
+/// Returns `true` if a name is a host whose compiled form stays the same.
+///
+/// A service's epoch changes the data at all its endpoints' names, but none of their answers.
+pub(crate) fn is_same_host(was: Option<&Arc<NameAnswers>>, now: Option<&Arc<NameAnswers>>) -> bool {
+    let before = was.and_then(|here| host::bytes_of(here));
+    before.is_some() && before == now.and_then(|here| host::bytes_of(here))
+}
+
 /// Finds the records of a type among packed ones.
 #[inline]
 fn plan_packed(records: &[u8], kind: Kind) -> Plan<'_> {

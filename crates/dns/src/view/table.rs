@@ -33,7 +33,7 @@ use crate::base::blocking::in_passing_thread;
 use crate::base::hash_keys;
 use crate::base::limits::MAX_NAME;
 use crate::base::names::{labels, names_within};
-use crate::view::compiled::{Node, Zone};
+use crate::view::compiled::{Node, Zone, is_same_host};
 
 /// The number of shards. Only changed shards are copied.
 const SHARDS: usize = 1024;
@@ -132,6 +132,9 @@ impl Table {
         };
         let mut renewed = next.place_zones(before, answers);
         for (name, was, now) in before.names.differences(&answers.names) {
+            if is_same_host(was, now) {
+                continue;
+            }
             if cuts(was) != cuts(now) {
                 renewed.insert(name.clone());
             }

@@ -76,6 +76,24 @@ fn what_changes_at_a_name_touches_nothing_else() {
 }
 
 #[test]
+fn a_host_is_compiled_again_only_if_its_answer_changes() {
+    let old = view();
+    let table = Table::of(None, &old);
+    let h7 = name("h7.svc.example.test");
+    let copied_shards = |last: u8, terms: NameTerms| {
+        let mut new = old.clone();
+        let sets = data(last, false).sets.clone();
+        new.names.insert(h7.clone(), Arc::new(NameAnswers::new(terms, sets)));
+        unshared(&table, &Table::of(Some((&old, &table)), &new)).1
+    };
+    let later = || NameTerms { epoch: holdfast_types::Epoch(2), ..NameTerms::default() };
+    assert_eq!(copied_shards(1, later()), 0);
+    assert_eq!(copied_shards(2, later()), 1);
+    assert_eq!(copied_shards(1, NameTerms { refused: true, ..later() }), 1);
+    assert_eq!(copied_shards(1, NameTerms { lease: Some(Duration::from_secs(1)), ..later() }), 1);
+}
+
+#[test]
 fn names_above_the_last_name_go_with_it() {
     let mut old = view();
     old.names.insert(name("a.b.c.example.test"), data(1, false));
