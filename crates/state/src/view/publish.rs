@@ -81,12 +81,24 @@ impl Renaming {
         old: Vec<DnsName>,
         new: Vec<(DnsName, NameAnswers)>,
     ) -> Vec<DnsName> {
+        self.replace_changed(old, new, |name, now| {
+            present.names.get(name).is_none_or(|was| **was != *now)
+        })
+    }
+
+    /// As [`Renaming::replace`]. `differs` decides for each name that the owner already had.
+    fn replace_changed(
+        &mut self,
+        old: Vec<DnsName>,
+        new: Vec<(DnsName, NameAnswers)>,
+        differs: impl Fn(&DnsName, &NameAnswers) -> bool,
+    ) -> Vec<DnsName> {
         let names: Vec<DnsName> = new.iter().map(|(name, _)| name.clone()).collect();
         // Most changes keep all names, and equality is much cheaper than the canonical order.
         let same = old == names;
         let changes = |(name, now): &(DnsName, NameAnswers)| {
             let known = same || old.binary_search(name).is_ok();
-            !known || present.names.get(name).is_none_or(|was| **was != *now)
+            !known || differs(name, now)
         };
         self.new.extend(new.into_iter().filter(changes));
         self.old.extend(old.into_iter().filter(|name| !same && names.binary_search(name).is_err()));
@@ -94,9 +106,11 @@ impl Renaming {
     }
 
     fn carry_out(self, answers: &mut Answers) {
-        let kept: BTreeSet<&DnsName> = self.new.iter().map(|(name, _)| name).collect();
-        for name in self.old.iter().filter(|name| !kept.contains(name)) {
-            answers.names.remove(name);
+        if !self.old.is_empty() {
+            let kept: BTreeSet<&DnsName> = self.new.iter().map(|(name, _)| name).collect();
+            for name in self.old.iter().filter(|name| !kept.contains(name)) {
+                answers.names.remove(name);
+            }
         }
         let new = self.new.into_iter().map(|(name, new)| (name, Arc::new(new)));
         answers.names.extend(new);
@@ -265,7 +279,13 @@ impl Published {
                 renaming.new_external.append(&mut names);
             }
             let old = self.owned.remove(&id).unwrap_or_default();
-            let new = renaming.replace(&self.view.answers, old, names);
+            // The epoch is part of the data at each name, so a new one needs no comparison.
+            let new = match state.zip(services.get(&id)) {
+                Some((state, before)) if state.epoch != before.epoch => {
+                    renaming.replace_changed(old, names, |_, _| true)
+                }
+                _ => renaming.replace(&self.view.answers, old, names),
+            };
             match state {
                 Some(state) => {
                     self.owned.insert(id.clone(), new);
