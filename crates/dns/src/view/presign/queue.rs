@@ -65,6 +65,10 @@ impl SigningQueue {
 
     /// Takes note of what is different in a newer view. False where that is too much to be listed.
     pub(super) fn note(&mut self, before: &Published, now: &Published) -> bool {
+        // No zone is signed. The first key begins a full pass.
+        if now.signers().is_empty() {
+            return true;
+        }
         let (old, new) = (before.answers(), now.answers());
         let zones = old.zones.differences(&new.zones).filter(|(_, _, new)| new.is_some());
         let zones = zones.map(|(apex, ..)| Job::Zone(apex.clone()));
@@ -146,4 +150,30 @@ fn has_other_prospects(old: &ServiceStatus, new: &ServiceStatus) -> bool {
         && old.selection.same_answer(&new.selection)
         && old.ttl.served == new.ttl.served;
     !same
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use holdfast_failover::answers::{Answers, NameAnswers, RecordSets};
+
+    use super::*;
+    use crate::view::publish::channel;
+
+    #[test]
+    fn changes_queue_no_work_while_no_zone_is_signed() {
+        let (publisher, source) = channel();
+        let publish = |index: u64| {
+            let name = DnsName::new(&format!("h{index}.test")).expect("a name");
+            let here = Arc::new(NameAnswers::of_zone(RecordSets::default()));
+            let names = [(name, here)].into();
+            publisher.publish(Arc::new(Answers { index, names, ..Answers::default() }));
+            source.current().expect("it was published")
+        };
+        let (before, now) = (publish(1), publish(2));
+        let mut queue = SigningQueue::default();
+        assert!(queue.note(&before, &now));
+        assert_eq!(queue.next(&now), Next::Nothing);
+    }
 }
