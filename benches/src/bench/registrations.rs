@@ -1,8 +1,9 @@
 //! Durable registrations per second: three agents against three etcd members, in turns within one run.
 //!
-//! A registration is an endpoint that is replaced by one with another port: acknowledged when a quorum has it on
-//! disk, applied, audited and published. A put is a value of about the same size. Clients have a connection each and
-//! are spread over the three members, the first one at the leader.
+//! A registration replaces a served endpoint by one with another port, so it also changes the service's selection,
+//! raises its epoch and adds two audit records. It is acknowledged when a quorum has it on disk and the leader has
+//! applied it; the audit store and DNS follow in the background. A put is a value of about the same size. Clients
+//! have a connection each and are spread over the three members, the first one at the leader.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
