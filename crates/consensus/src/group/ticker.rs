@@ -129,15 +129,25 @@ impl Ticker {
                 }
                 continue;
             };
-            let wait = deadline.at.since(self.proposer.stamp()).max(TICK_FLOOR);
+            let wait = deadline.at.since(self.proposer.stamp());
+            let superseded = async {
+                while progress.changed().await.is_ok() {
+                    // Only ticks continue a sweep, so a stream of other entries must not put them off.
+                    let next = progress.borrow().deadline.as_ref().map(|next| next.at);
+                    if !wait.is_zero() || next.is_none_or(|at| at > self.proposer.stamp()) {
+                        return true;
+                    }
+                }
+                false
+            };
             tokio::select! {
                 biased;
-                changed = progress.changed() => {
-                    if changed.is_err() {
+                is_running = superseded => {
+                    if !is_running {
                         return;
                     }
                 }
-                () = tokio::time::sleep(wait) => {
+                () = tokio::time::sleep(wait.max(TICK_FLOOR)) => {
                     tracing::debug!(reason = deadline.reason, "something falls due");
                     self.propose(Command::AdvanceTime).await;
                 }
