@@ -26,6 +26,7 @@
 //! What it deliberately does not do: judge. A goal that is missed is printed as missed and the exit code stays 0.
 
 mod api;
+mod apply_times;
 mod ask;
 mod bench;
 mod cluster;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use self::manifest::{apply, service, zone};
 use super::stage::{A, B, Stage, anywhere_within, watch};
+use crate::apply_times::ApplyTimes;
 use crate::cluster::Cluster;
 use crate::process::resident_mib;
 use crate::report::{Bound, Report};
@@ -32,6 +33,9 @@ const PROBING: Probing = Probing {
 
 /// The goal for declaring: a minute for 20,000 services, and five for 100,000.
 const MS_A_SERVICE: f64 = 3.0;
+
+/// The goal for the resident memory of an agent with up to 100,000 services.
+const MOST_MIB: f64 = 1024.0;
 
 /// After so long without an audit record, the group is at rest.
 const QUIET: Duration = Duration::from_secs(3);
@@ -68,7 +72,7 @@ pub(crate) struct Args {
     /// How many records the large zone has.
     #[arg(long, default_value_t = 100_000)]
     records: usize,
-    /// In the end, kill a follower, and measure what its silence costs.
+    /// In the end, kill a follower, and measure what its silence and its return cost.
     #[arg(long)]
     silence: bool,
 }
@@ -105,9 +109,11 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     report.headline("six_writers_per_second", written);
     report.number("elections_so_far", (self::term(&stage.cluster).await? - term) as f64);
 
-    let peaks = stage.cluster.pids().into_iter().map(|pid| Ok(resident_mib(pid)?.1));
-    let peaks = peaks.collect::<Result<Vec<f64>>>()?;
-    report.number("agent_peak_mib", peaks.into_iter().fold(0.0, f64::max));
+    let (resident, peak) = memory(&stage.cluster)?;
+    report.number("agent_peak_mib", peak);
+    report.goal("an agent's memory, MiB", Bound::AtMost(MOST_MIB), resident);
+    let times = ApplyTimes::read(&stage.cluster, &[0, 1, 2]).await?;
+    times.report_since(&ApplyTimes::default(), "services", &mut report);
 
     declare_zone(args, setup, &stage.cluster, &mut report).await?;
     if args.silence {
@@ -116,6 +122,14 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let elections = self::term(&stage.cluster).await? - term;
     report.goal("changes of leader", Bound::AtMost(0.0), elections as f64);
     Ok(report)
+}
+
+/// Returns the largest resident memory of an agent in MiB: at present, and at its peak.
+fn memory(cluster: &Cluster) -> Result<(f64, f64)> {
+    cluster.pids().into_iter().try_fold((0.0_f64, 0.0_f64), |most, pid| {
+        let (resident, peak) = resident_mib(pid)?;
+        Ok((most.0.max(resident), most.1.max(peak)))
+    })
 }
 
 /// Holds failovers among many services against those among few.
@@ -199,6 +213,8 @@ async fn silence(
     // Writers ask the first agent that answers.
     let follower = if cluster.leader().await? == 2 { 1 } else { 2 };
     let before = cluster.api.audit_length().await?;
+    let others = [0, 3 - follower];
+    let times = ApplyTimes::read(cluster, &others).await?;
     let killed = Instant::now();
     cluster.kill(follower);
     cluster.api.await_record(SILENCED, before, |_| true).await?;
@@ -207,6 +223,15 @@ async fn silence(
     report.number("six_writers_per_second_after_it", written);
     let silenced = cluster.api.records(SILENCED, before).await?.len();
     report.goal("observers taken for silent", Bound::AtMost(1.0), silenced as f64);
+    let (resident, peak) = memory(cluster)?;
+    report.number("agent_mib_after_silence", resident);
+    report.number("agent_peak_mib_after_silence", peak);
+    let silent = ApplyTimes::read(cluster, &others).await?;
+    silent.report_since(&times, "silence", report);
+
+    cluster.restart(follower).await?;
+    tokio::time::sleep(args.interval + args.writing).await;
+    ApplyTimes::read(cluster, &others).await?.report_since(&silent, "return", report);
     Ok(())
 }
 
