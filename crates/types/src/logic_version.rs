@@ -206,5 +206,7 @@ pub const API_TOKENS: u32 = 18;
 pub const SECOND_PERSON_APPROVAL: u32 = 18;
 /// Users can sign in through an identity provider, and get only what a binding grants them by name.
 pub const SINGLE_SIGN_ON: u32 = 18;
+/// Work that concerns many services is spread over several entries.
+pub const SWEEPS: u32 = 18;
 /// Teams own resources, and indirect effects on other teams need a permission.
 pub const TEAM_OWNERSHIP: u32 = 18;

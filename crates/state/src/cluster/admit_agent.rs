@@ -7,9 +7,10 @@ use alloc::format;
 use holdfast_failover::status::Agent;
 use holdfast_types::id::{AgentId, AgentName, RegionName};
 
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
-use crate::pipeline::{ApplyContext, Touch};
+use crate::pipeline::ApplyContext;
 use crate::{AgentState, State};
 
 /// Most agents of a group.
@@ -57,6 +58,7 @@ impl State {
             conditions: None,
             roles: None,
             signer: None,
+            void_through: None,
         };
         self.data.unindexed().agents.entry(id).or_insert_with(fresh).agent = agent.clone();
         self.published.mark_agents();
@@ -64,15 +66,7 @@ impl State {
             None,
             Event::AgentAdmitted { agent: id, description: format!("{name} in {region}") },
         );
-        self.touch_all(work);
+        self.sweep(work, SweepScope::All);
         Ok(Reply::Done)
-    }
-
-    /// Marks every service for a new count of its verdicts, because the configured observers
-    /// changed.
-    pub(super) fn touch_all(&self, work: &mut ApplyContext<'_>) {
-        for id in self.data.services.keys() {
-            work.touch(id, Touch::Observed);
-        }
     }
 }

@@ -2,11 +2,11 @@
 
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::BlockReason;
 use holdfast_failover::ttl::calm_ttl;
 use holdfast_types::spec::SettingsChange;
 
 use crate::State;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -31,8 +31,8 @@ impl State {
             }
         }
         work.emit(None, Event::SettingsChanged { from, to });
-        self.touch_held(work, BlockReason::GroupBudget);
-        self.touch_unremoved(work);
+        self.sweep(work, SweepScope::GroupBudget);
+        self.sweep(work, SweepScope::Unremoved);
         Ok(Reply::Done)
     }
 }

@@ -10,6 +10,7 @@ use holdfast_types::id::AgentId;
 use crate::State;
 use crate::cluster::agent_roles::AgentRoles;
 use crate::cluster::membership::MembershipChange;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -34,10 +35,10 @@ impl State {
         let description = format!("{} as {roles} in {}", state.agent.name, state.agent.region);
         self.published.mark_agents();
         if !roles.prober {
-            self.void_opinions(work, id, .., |_, _| true);
+            self.void_observer(work, id);
         }
         work.emit(None, Event::AgentAdmitted { agent: id, description });
-        self.touch_all(work);
+        self.sweep(work, SweepScope::All);
         Ok(Reply::Done)
     }
 

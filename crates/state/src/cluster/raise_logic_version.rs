@@ -16,7 +16,7 @@ use holdfast_types::stored;
 use crate::State;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
-use crate::pipeline::ApplyContext;
+use crate::pipeline::{ApplyContext, Touch};
 use crate::view::publish::zone_of;
 
 impl State {
@@ -62,7 +62,8 @@ impl State {
         }
         self.unchecked.exclusions |= comes(ENDPOINT_EXCLUSIONS);
         work.emit(None, Event::LogicVersionRaised { version });
-        self.touch_all(work);
+        // No sweep: later entries rely on every service following the new rules.
+        self.data.services.keys().for_each(|id| work.touch(id, Touch::Observed));
         Ok(Reply::Done)
     }
 

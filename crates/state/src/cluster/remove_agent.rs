@@ -3,6 +3,7 @@
 use holdfast_types::id::AgentId;
 
 use crate::State;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -18,9 +19,9 @@ impl State {
             return Err(not_found("agent", agent));
         }
         self.published.mark_agents();
-        self.void_opinions(work, agent, .., |_, _| true);
+        self.void_observer(work, agent);
         work.emit(None, Event::AgentRemoved { agent });
-        self.touch_all(work);
+        self.sweep(work, SweepScope::All);
         Ok(Reply::Done)
     }
 }

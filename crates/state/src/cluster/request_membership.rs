@@ -8,6 +8,7 @@ use holdfast_types::id::AgentId;
 
 use crate::State;
 use crate::cluster::membership::{Member, MembershipChange, Requested};
+use crate::failover::sweeps::{Sweep, SweepScope};
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -57,7 +58,11 @@ impl State {
         *self.data.unindexed().index = index;
         if self.data.membership.voters != voters {
             // How many have to agree is told with each verdict.
-            self.published.mark_services(&self.data);
+            if self.spreads_work() {
+                self.queue_sweep(Sweep { scope: SweepScope::All, after: None });
+            } else {
+                self.published.mark_services(&self.data);
+            }
         }
         let at = self.data.at;
         let logic_version = self.data.logic_version;

@@ -16,7 +16,7 @@ use holdfast_types::logic_version::QUORUM_OF_OPINIONS;
 use holdfast_types::spec::{ObserverSelection, Pool, Quorum, Service, SpecError, spec_error};
 
 use super::verdicts::is_heartbeat;
-use crate::{AgentState, CheckState, EndpointState, Snapshot, State};
+use crate::{AgentState, CheckState, EndpointState, Snapshot};
 
 /// Observers that have a vote in verdicts, with the rule for counting them.
 #[derive(Clone, Copy)]
@@ -72,9 +72,13 @@ impl<'a> Observers<'a> {
         all.filter(move |agent| agent.observer && self.selects(agent))
     }
 
-    /// Counts the opinions on one check.
+    /// Counts the opinions on one check, except void ones.
     pub(crate) fn tally(self, spec: &Service, check: &CheckState) -> Tally {
-        self.tally_by(&spec.quorum, &|agent| check.opinions.get(agent).map(|one| one.state))
+        self.tally_by(&spec.quorum, &|agent| {
+            let (opinion, through) =
+                (check.opinions.get(agent)?, self.agents.get(agent)?.void_through);
+            (!opinion.is_void(through)).then_some(opinion.state)
+        })
     }
 
     /// Counts the opinions that `opinion_of` gives for the observers.
@@ -119,17 +123,6 @@ impl<'a> Observers<'a> {
             Verdict::Up | Verdict::Unknown => spec.passes_needed().min(agreeing),
         };
         if fresh >= needed { endpoint.verdict } else { Verdict::Unknown }
-    }
-}
-
-impl State {
-    /// Has the alerts of the services that select observers compared, because who is heard changed.
-    pub(crate) fn uncheck_selections(&mut self) {
-        for (id, service) in &self.data.services {
-            if service.spec.quorum.observers.is_some() {
-                self.unchecked.add_service(id);
-            }
-        }
     }
 }
 

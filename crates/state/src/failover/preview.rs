@@ -177,6 +177,7 @@ impl State {
             pause: data.pause.clone(),
             membership: data.membership.clone(),
             agents: data.agents.clone(),
+            sweeps: data.sweeps.clone(),
             zones: zone.into_iter().collect::<BTreeMap<_, _>>(),
             services: [(id.clone(), service)].into(),
             overrides: orders.map(|(id, order)| (*id, order.clone())).collect(),

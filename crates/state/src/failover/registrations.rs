@@ -314,8 +314,7 @@ impl State {
 
     /// Removes the abandoned endpoints of the services that are due.
     pub(crate) fn remove_abandoned(&mut self, work: &mut ApplyContext<'_>) {
-        let due = self.index.due.iter().take_while(|(due, _)| *due <= self.data.at);
-        let found = due.filter(|(_, id)| !self.is_frozen(id)).filter_map(|(_, id)| {
+        let found = self.due_services().filter(|id| !self.is_frozen(id)).filter_map(|id| {
             let gone = Some(self.abandoned(id)).filter(|gone| !gone.is_empty())?;
             Some((changed(&self.data.services.get(id)?.spec, &gone, &[]).ok()?, gone))
         });

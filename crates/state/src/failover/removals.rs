@@ -6,12 +6,12 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::BlockReason;
 use holdfast_failover::removals::{RemovalRoom, is_panic};
 use holdfast_types::id::{EndpointName, ServiceId};
 
+use super::sweeps::SweepScope;
 use crate::State;
-use crate::pipeline::{ApplyContext, Touch};
+use crate::pipeline::ApplyContext;
 
 impl State {
     /// Judges the touched services ahead of their decisions, if a brake on removals is on.
@@ -38,19 +38,9 @@ impl State {
         let at = self.data.at;
         self.data.unindexed().removals.panic_since = panics.then(|| since.unwrap_or(at));
         if panics != since.is_some() {
-            self.touch_unremoved(work);
+            self.sweep(work, SweepScope::Unremoved);
         }
         stale
-    }
-
-    /// Touches the services in whose answers these brakes keep dead endpoints.
-    pub(crate) fn touch_unremoved(&self, work: &mut ApplyContext<'_>) {
-        for (id, state) in &self.data.services {
-            let brake = state.blocked.as_ref().map(|blocked| blocked.reason);
-            if matches!(brake, Some(BlockReason::Panic | BlockReason::RemovalBudget)) {
-                work.touch(id, Touch::Observed);
-            }
-        }
     }
 
     /// Returns how many dead endpoints may leave an answer; `None` if nothing limits it.

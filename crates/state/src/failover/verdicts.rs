@@ -30,6 +30,7 @@ impl State {
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
     ) -> BTreeSet<EndpointName> {
+        self.drop_void_opinions(id);
         let mut stale = BTreeSet::new();
         let mut changed: Vec<(EndpointName, Ruling)> = Vec::new();
         self.change_service(id, |service, data| {
@@ -197,7 +198,9 @@ pub(crate) fn evidence_of(
     agents: &BTreeMap<AgentId, AgentState>,
 ) -> Vec<Evidence> {
     let evidence = |(agent, opinion): (&AgentId, &OpinionState)| {
-        let state = agents.get(agent).filter(|state| state.agent.observer)?;
+        let state = agents
+            .get(agent)
+            .filter(|state| state.agent.observer && !opinion.is_void(state.void_through))?;
         Some(Evidence {
             agent: *agent,
             region: state.agent.region.clone(),

@@ -52,6 +52,7 @@ pub(crate) enum TimerKind {
     Approval,
     Credential,
     RegistrationLease,
+    Sweep,
 }
 
 impl TimerKind {
@@ -84,6 +85,7 @@ impl TimerKind {
             Self::Lockdown => "the lockdown ends",
             Self::Credential => "a token or revocation ends",
             Self::RegistrationLease => "a registration lease may expire",
+            Self::Sweep => "a sweep over the services continues",
         }
     }
 }
@@ -121,6 +123,7 @@ impl State {
             (TimerKind::Override, self.index.orders.first().map(|(at, _)| at)),
             (TimerKind::Pause, pauses.map(|pause| pause.expires_at).min()),
             (TimerKind::RegistrationLease, self.data.leases.due),
+            (TimerKind::Sweep, self.data.sweeps.first().map(|_| self.data.at)),
         ])
     }
 

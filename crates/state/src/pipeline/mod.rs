@@ -440,7 +440,10 @@ impl State {
             Command::RequestMembership(change) => self.request_membership(work, change),
             Command::BeginTerm { term, leader } => self.begin_term(work, *term, *leader),
             Command::ChangeSettings(settings) => self.change_settings(work, settings),
-            Command::AdvanceTime => Ok(Reply::Done),
+            Command::AdvanceTime => {
+                self.continue_sweep(work);
+                Ok(Reply::Done)
+            }
             Command::ReplaySpool(replay) => self.replay_spool(work, replay),
             Command::KeepWatch => self.monitor_command(|monitor| Ok(monitor.keep_watch())),
             Command::ResumeMonitoring { reason } => self.resume_monitoring(work, reason),
@@ -526,7 +529,7 @@ impl State {
         self.complete_zones(work);
         self.expire_registration_leases(work);
         self.remove_abandoned(work);
-        for (_, id) in self.index.due.iter().take_while(|(due, _)| *due <= at) {
+        for id in self.due_services() {
             work.touch(id, Touch::Observed);
         }
     }

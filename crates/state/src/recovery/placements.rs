@@ -25,6 +25,7 @@ use holdfast_types::spec::{AddressFamily, Endpoint, Mode, Policy, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::check_safety::{allows_placement, missing, overridden};
+use crate::failover::sweeps::SweepScope;
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::recovery::safety::Shift;
@@ -310,7 +311,14 @@ impl State {
             let was_found_down = service.steps.iter().any(|step| {
                 matches!(step, Step::Pool { pool: name, standing: Standing::Down, .. } if *name == pool.name)
             });
-            let lives = |one: &Endpoint| service.verdict_of(&one.name) != Verdict::Down;
+            let lives = |one: &Endpoint| {
+                // During this sweep, that decision may have counted an observer that is silent now.
+                let verdict = match self.is_sweeping(SweepScope::Voided) {
+                    true => self.fresh_verdict(service, &one.name),
+                    false => service.verdict_of(&one.name),
+                };
+                verdict != Verdict::Down
+            };
             let lacks_ipv4 = service.selection.is_all_down_in(AddressFamily::Ipv4)
                 && service.has_lost_ipv4(pool);
             let is_dead = lacks_ipv4 || !suffice(pool, lives);

@@ -193,6 +193,8 @@ pub struct Snapshot {
     pub approvals: Arc<crate::access::approvals::Approvals>,
     /// Resources that were changed outside their sets.
     pub drift: Arc<crate::resources::drift::Drifts>,
+    /// Open sweeps over the services.
+    pub sweeps: Vec<crate::failover::sweeps::Sweep>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -212,6 +214,8 @@ pub struct AgentState {
     pub roles: Option<crate::cluster::agent_roles::AgentRoles>,
     /// Mark of the certificates of its last ballot, which the audit chain has.
     pub signer: Option<holdfast_types::octets::Octets>,
+    /// Boot and number of the last report whose opinions are void, until a sweep has removed them.
+    pub void_through: Option<(BootId, u64)>,
 }
 
 impl AgentState {
@@ -465,6 +469,7 @@ impl Snapshot {
             elevations: Arc::default(),
             approvals: Arc::default(),
             drift: Arc::default(),
+            sweeps: Vec::new(),
             credentials: Arc::default(),
             revisions: SharedMap::new(),
             owners: SharedMap::new(),

@@ -140,7 +140,7 @@ const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentRoles { voter prober dns }
-    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 }
+    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 void_through @18 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
         AuditAltered @14 SealingKeys@14 RegionQuorum @18 DnsProvider @18 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9
@@ -627,7 +627,7 @@ const SHAPES: &[Shape] = shapes! {
         audit_base @14
         ownership @15
         inheritance @15
-        removals @15 writers @18 monitoring_stopped @18 leases @18 approvals @18 drift @18 }
+        removals @15 writers @18 monitoring_stopped @18 leases @18 approvals @18 drift @18 sweeps @18 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -653,6 +653,8 @@ const SHAPES: &[Shape] = shapes! {
     StoredApiToken { token digest }
     StoredReply { index result request @18 }
     StreamCursor { name sent problem rewinds @18 }
+    Sweep { scope after }
+    SweepScope [ Paused GroupBudget Unremoved Voided Selecting All ]
     Switchover { to phase origin demoted }
     SwitchoverOrigin [ Selection Approval Command Force ]
     SwitchoverPhase [ Check Demote Fence ]

@@ -16,6 +16,7 @@ use holdfast_state::access::approvals::Approval;
 use holdfast_state::audit::retention::Retention;
 use holdfast_state::backup::ledger::BackupLedger;
 use holdfast_state::failover::offline_override::OfflineMarks;
+use holdfast_state::failover::sweeps::{Sweep, SweepScope};
 use holdfast_state::log::command::Outcome;
 use holdfast_state::recovery::drill::Drills;
 use holdfast_state::recovery::hook_call::HookCalls;
@@ -116,6 +117,7 @@ impl Convert for Snapshot {
             sealing: (self.sealing != Arc::default()).then(|| self.sealing.to_proto()),
             inheritance: self.inheritance.as_ref().map(|had| had.to_proto()),
             approvals: self.approvals.values().map(Convert::to_proto).collect(),
+            sweeps: list(&self.sweeps),
             drift: self.drift.values().map(Convert::to_proto).collect(),
             elevations: (self.elevations != Arc::default()).then(|| self.elevations.to_proto()),
             retention: (*self.retention != Retention::default()).then(|| self.retention.to_proto()),
@@ -203,6 +205,7 @@ impl Convert for Snapshot {
             approvals: Arc::new(each("approvals", proto.approvals, |proto| {
                 Approval::from_proto(proto).map(|one| (one.request.id, one))
             })?),
+            sweeps: from_list("sweeps", proto.sweeps)?,
             drift: Arc::new(each("drift", proto.drift, |proto| {
                 Drift::from_proto(proto).map(|one| (one.resource.clone(), one))
             })?),
@@ -289,6 +292,8 @@ fn agent(state: &AgentState) -> pb::AgentState {
         conditions: state.conditions.as_ref().map(Convert::to_proto),
         roles: state.roles.as_ref().map(Convert::to_proto),
         signer: state.signer.as_ref().map(|mark| mark.0.clone()),
+        void_boot: state.void_through.map(|(boot, _)| boot.0),
+        void_sequence: state.void_through.map_or(0, |(_, sequence)| sequence),
     }
 }
 
@@ -305,7 +310,44 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
     let conditions = optional("conditions", proto.conditions)?;
     let (sequence, roles) = (proto.sequence, optional("roles", proto.roles)?);
     let signer = proto.signer.map(holdfast_types::octets::Octets);
-    Ok((agent.id, AgentState { agent, boot, sequence, paged, conditions, roles, signer }))
+    let void_through = proto.void_boot.map(|boot| (BootId(boot), proto.void_sequence));
+    Ok((
+        agent.id,
+        AgentState { agent, boot, sequence, paged, conditions, roles, signer, void_through },
+    ))
+}
+
+impl Convert for Sweep {
+    type Proto = pb::Sweep;
+
+    fn to_proto(&self) -> pb::Sweep {
+        let scope = match self.scope {
+            SweepScope::Paused => pb::SweepScope::Paused,
+            SweepScope::GroupBudget => pb::SweepScope::GroupBudget,
+            SweepScope::Unremoved => pb::SweepScope::Unremoved,
+            SweepScope::Voided => pb::SweepScope::Voided,
+            SweepScope::Selecting => pb::SweepScope::Selecting,
+            SweepScope::All => pb::SweepScope::All,
+        };
+        pb::Sweep { scope: scope as i32, after: self.after.as_ref().map(ToString::to_string) }
+    }
+
+    fn from_proto(proto: pb::Sweep) -> Result<Self, DecodeError> {
+        let scope = match pb::SweepScope::try_from(proto.scope) {
+            Ok(pb::SweepScope::Paused) => SweepScope::Paused,
+            Ok(pb::SweepScope::GroupBudget) => SweepScope::GroupBudget,
+            Ok(pb::SweepScope::Unremoved) => SweepScope::Unremoved,
+            Ok(pb::SweepScope::Voided) => SweepScope::Voided,
+            Ok(pb::SweepScope::Selecting) => SweepScope::Selecting,
+            Ok(pb::SweepScope::All) => SweepScope::All,
+            Ok(pb::SweepScope::Unspecified) => return Err(DecodeError::missing("scope")),
+            Err(_) => {
+                let problem = format!("there is no value {}", proto.scope);
+                return Err(DecodeError::invalid("scope", problem));
+            }
+        };
+        Ok(Self { scope, after: parse_option("after", proto.after.as_ref())? })
+    }
 }
 
 fn deleted_zone((name, until): (&DnsName, &Timestamp)) -> pb::DeletedZone {

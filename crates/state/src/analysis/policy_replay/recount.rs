@@ -88,6 +88,7 @@ pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
                 conditions: None,
                 roles,
                 signer: None,
+                void_through: None,
             },
         )
     };

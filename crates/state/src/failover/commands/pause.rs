@@ -8,13 +8,13 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_failover::decision::BlockReason;
 use holdfast_failover::overrides;
 use holdfast_failover::pauses::{MOST_PAUSES, PausedPart, pauses_of};
 use holdfast_types::id::{RegionName, ServiceId};
 use holdfast_types::time::Timestamp;
 
 use crate::State;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -54,7 +54,7 @@ impl State {
                 *self.data.unindexed().pause = Some(pause);
             }
         }
-        self.touch_held(work, BlockReason::Paused);
+        self.sweep(work, SweepScope::Paused);
         Ok(Reply::Done)
     }
 

@@ -18,6 +18,7 @@ use holdfast_types::id::{AgentId, CheckName, EndpointName, ServiceId};
 use holdfast_types::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE};
 
 use crate::failover::observers::Observers;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -34,6 +35,8 @@ impl State {
             return Err(not_found("agent", report.agent));
         };
         let same_boot = state.boot == Some(report.boot);
+        let (last_report, void_through) = (state.last_report(), state.void_through);
+        let declines_probes = state.declines_probes();
         accept(state, report)?;
         // An observer that was silenced has lost its opinions here: only its whole digest makes it heard again.
         let before = state.agent.heard;
@@ -44,7 +47,11 @@ impl State {
             if state.agent.heard.is_some() {
                 work.emit_as_group(None, Event::ObserverHeard { agent: report.agent });
             }
-            self.uncheck_selections();
+            self.sweep(work, SweepScope::Selecting);
+        }
+        let spreads_work = self.spreads_work();
+        if spreads_work && !same_boot && last_report.is_some() {
+            self.void_reports(report.agent, last_report);
         }
         let mut said = BTreeSet::new();
         let mut votes = self.take_ballot(work, report).into_iter();
@@ -54,6 +61,10 @@ impl State {
                 said.insert(parts(&observation.target));
             }
         }
+        if spreads_work && (!same_boot || declines_probes) {
+            // Its other opinions are void already, and a search for them would visit every service.
+            return Ok(Reply::Done);
+        }
         if !same_boot {
             self.void_opinions(work, report.agent, .., |target, _| !said.contains(&target));
         } else if let Extent::Page { after, last } = &report.extent {
@@ -62,10 +73,10 @@ impl State {
             let begin = after.map_or(Bound::Unbounded, |after| Bound::Included(&after.service));
             let end = through.filter(|_| !last);
             let end = end.map_or(Bound::Unbounded, |through| Bound::Included(&through.service));
-            self.void_opinions(work, report.agent, (begin, end), |target, _| {
+            self.void_opinions(work, report.agent, (begin, end), |target, opinion| {
                 let covered = after.map(parts) < Some(target)
                     && (*last || Some(target) <= through.map(parts));
-                covered && !said.contains(&target)
+                covered && !said.contains(&target) && !opinion.is_void(void_through)
             });
         }
         Ok(Reply::Done)
@@ -80,6 +91,9 @@ impl State {
         vote: Option<Arc<SignedVote>>,
     ) -> bool {
         let target = &observation.target;
+        if self.drop_void_opinions(&target.service) {
+            work.touch(&target.service, Touch::Observed);
+        }
         let service = self.data.services.get(&target.service);
         let endpoint = service.and_then(|service| service.endpoints.get(&target.endpoint));
         let check = endpoint

@@ -5,15 +5,15 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::BlockReason;
 use holdfast_failover::pauses::PausedPart;
 use holdfast_types::id::RegionName;
 
+use crate::State;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
-use crate::pipeline::{ApplyContext, Touch};
+use crate::pipeline::ApplyContext;
 use crate::validate::not_found;
-use crate::{ServiceState, State};
 
 impl State {
     pub(crate) fn resume(
@@ -47,7 +47,7 @@ impl State {
         for part in &parts {
             self.remove_pause(work, part, reason, true);
         }
-        self.touch_held(work, BlockReason::Paused);
+        self.sweep(work, SweepScope::Paused);
         true
     }
 
@@ -61,7 +61,7 @@ impl State {
         } else {
             work.emit_as_group(None, event);
         }
-        self.touch_held(work, BlockReason::Paused);
+        self.sweep(work, SweepScope::Paused);
     }
 
     /// Ends the pause of a region or a service.
@@ -92,7 +92,7 @@ impl State {
     ) {
         if self.data.pauses.contains_key(part) {
             self.remove_pause(work, part, reason, by_sender);
-            self.touch_held(work, BlockReason::Paused);
+            self.sweep(work, SweepScope::Paused);
         }
     }
 
@@ -111,26 +111,6 @@ impl State {
             work.emit(part.service(), event);
         } else {
             work.emit_as_group(part.service(), event);
-        }
-    }
-
-    /// Marks every service whose move this brake blocks for a new decision.
-    pub(crate) fn touch_held(&self, work: &mut ApplyContext<'_>, by: BlockReason) {
-        let held = |state: &ServiceState| {
-            state.blocked.as_ref().is_some_and(|b| b.reason == by)
-                || state.rerouting.held.values().any(|brake| *brake == by)
-        };
-        for (id, state) in &self.data.services {
-            // A pause also ends faults, holds read names, and hides failed pools from triggers.
-            let heeds = || {
-                state.guidance.heeds_pauses()
-                    || self.has_trigger(id)
-                    || state.spec.dns.read_name.is_some()
-                    || state.spec.switchover().is_some()
-            };
-            if held(state) || by == BlockReason::Paused && heeds() {
-                work.touch(id, Touch::Observed);
-            }
         }
     }
 }

@@ -5,6 +5,7 @@
 use holdfast_types::id::{AgentId, BootId};
 
 use crate::State;
+use crate::failover::sweeps::SweepScope;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -30,9 +31,9 @@ impl State {
         state.agent.heard = None;
         state.paged = None;
         self.published.mark_agents();
-        self.uncheck_selections();
+        self.sweep(work, SweepScope::Selecting);
         work.emit(None, Event::ObserverSilenced { agent });
-        self.void_opinions(work, agent, .., |_, _| true);
+        self.void_observer(work, agent);
         Ok(Reply::Done)
     }
 }

@@ -112,6 +112,7 @@ split_snapshot! {
     inheritance: Option<Arc<crate::regions::inherited_config::Inheritance>>,
     elevations: Arc<crate::access::elevation::Elevations>,
     drift: Arc<crate::resources::drift::Drifts>,
+    sweeps: Vec<crate::failover::sweeps::Sweep>,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,
