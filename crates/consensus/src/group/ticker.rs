@@ -17,10 +17,12 @@ use holdfast_types::AgentId;
 use holdfast_wire::command::Proposal;
 use openraft::ServerState;
 use openraft::vote::RaftLeaderId as _;
+use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::propose::Proposer;
+use crate::state_machine::Progress;
 
 /// The shortest time between two ticks.
 const TICK_FLOOR: Duration = Duration::from_millis(2);
@@ -130,19 +132,9 @@ impl Ticker {
                 continue;
             };
             let wait = deadline.at.since(self.proposer.stamp());
-            let superseded = async {
-                while progress.changed().await.is_ok() {
-                    // Only ticks continue a sweep, so a stream of other entries must not put them off.
-                    let next = progress.borrow().deadline.as_ref().map(|next| next.at);
-                    if !wait.is_zero() || next.is_none_or(|at| at > self.proposer.stamp()) {
-                        return true;
-                    }
-                }
-                false
-            };
             tokio::select! {
                 biased;
-                is_running = superseded => {
+                is_running = self.superseded(&mut progress, wait.is_zero()) => {
                     if !is_running {
                         return;
                     }
@@ -153,6 +145,19 @@ impl Ticker {
                 }
             }
         }
+    }
+
+    /// Waits for an entry after which the deadline must be read again; returns `false` when Raft is gone.
+    ///
+    /// Only ticks continue a sweep, so other entries do not put off a tick that stays due.
+    async fn superseded(&self, progress: &mut watch::Receiver<Progress>, is_due: bool) -> bool {
+        while progress.changed().await.is_ok() {
+            let next = progress.borrow().deadline.as_ref().map(|next| next.at);
+            if !is_due || next.is_none_or(|at| at > self.proposer.stamp()) {
+                return true;
+            }
+        }
+        false
     }
 
     async fn propose(&self, command: Command) -> bool {
