@@ -101,7 +101,7 @@ pub struct ServiceStatus {
     /// TTL of the answers.
     pub ttl: Ttl,
     /// Result of the last change that was followed at name servers and resolvers.
-    pub convergence: Option<Convergence>,
+    pub convergence: Option<Arc<Convergence>>,
     /// What plans, drills and safety rules keep of the service.
     pub guidance: Guidance,
     /// Blind spots of regions, and the routes around them.

@@ -1,11 +1,12 @@
 //! A sorted map of few entries, which takes no more room than they do.
 //!
-//! A `BTreeMap` allocates eleven places for its first entry. Each endpoint has a map of checks, and
-//! each check one of opinions. Most hold one to five entries, and a change of a service copies all
-//! of them. This map is a sorted vector. It is stored, hashed and printed as a `BTreeMap` is.
+//! A `BTreeMap` allocates eleven places for its first entry. Each service has a map of endpoints,
+//! each endpoint one of checks, and each check one of opinions. Most hold one to five entries, and a
+//! change of a service copies all of them. This map is a sorted vector. It is stored, hashed and
+//! printed as a `BTreeMap` is.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
+use alloc::vec::{IntoIter, Vec};
 use core::iter::Map;
 use core::ops::Index;
 use core::{fmt, slice};
@@ -56,6 +57,16 @@ impl<K, V> SmallMap<K, V> {
     pub fn values_mut(&mut self) -> EntryPartsMut<'_, K, V, &mut V> {
         self.0.iter_mut().map(|entry| &mut entry.1)
     }
+
+    /// Returns the keys in their order.
+    pub fn keys(&self) -> EntryParts<'_, K, V, &K> {
+        self.0.iter().map(|entry| &entry.0)
+    }
+
+    /// Keeps the entries that `keeps` accepts.
+    pub fn retain(&mut self, mut keeps: impl FnMut(&K, &mut V) -> bool) {
+        self.0.retain_mut(|(key, value)| keeps(key, value));
+    }
 }
 
 impl<K: Ord, V> SmallMap<K, V> {
@@ -66,6 +77,16 @@ impl<K: Ord, V> SmallMap<K, V> {
     /// Returns the value of a key.
     pub fn get(&self, key: &K) -> Option<&V> {
         self.place_of(key).ok().map(|at| &self.0[at].1)
+    }
+
+    /// Returns the entry of a key.
+    pub fn get_key_value(&self, key: &K) -> Option<(&K, &V)> {
+        self.place_of(key).ok().map(|at| (&self.0[at].0, &self.0[at].1))
+    }
+
+    /// Returns `true` if the map has the key.
+    pub fn contains_key(&self, key: &K) -> bool {
+        self.place_of(key).is_ok()
     }
 
     /// Returns the value of a key for changing it.
@@ -121,12 +142,34 @@ impl<'a, K, V> IntoIterator for &'a SmallMap<K, V> {
 }
 
 /// Of equal keys, the last one counts.
+impl<'a, K, V> IntoIterator for &'a mut SmallMap<K, V> {
+    type Item = (&'a K, &'a mut V);
+    type IntoIter = EntryPartsMut<'a, K, V, (&'a K, &'a mut V)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter_mut()
+    }
+}
+
+impl<K, V> IntoIterator for SmallMap<K, V> {
+    type Item = (K, V);
+    type IntoIter = IntoIter<(K, V)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.0.into_iter()
+    }
+}
+
 impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
-        let sorted: BTreeMap<K, V> = entries.into_iter().collect();
-        let mut entries = Vec::with_capacity(sorted.len());
-        entries.extend(sorted);
-        Self(entries)
+        let mut entries: Vec<(K, V)> = entries.into_iter().collect();
+        if !entries.is_sorted_by(|a, b| a.0 < b.0) {
+            entries = entries.into_iter().collect::<BTreeMap<K, V>>().into_iter().collect();
+        }
+        // `collect` rounds the capacity up, and shrinking a block in place would free nothing.
+        let mut exact = Vec::with_capacity(entries.len());
+        exact.extend(entries);
+        Self(exact)
     }
 }
 
@@ -162,11 +205,16 @@ mod tests {
             prop_assert_eq!(map.0.capacity(), tree.len());
             for (key, value) in steps {
                 prop_assert_eq!(map.get(&key), tree.get(&key));
+                prop_assert_eq!(map.get_key_value(&key), tree.get_key_value(&key));
+                prop_assert_eq!(map.contains_key(&key), tree.contains_key(&key));
                 match value {
                     Some(value) => prop_assert_eq!(map.insert(key, value), tree.insert(key, value)),
                     None => prop_assert_eq!(map.remove(&key), tree.remove(&key)),
                 }
             }
+            map.retain(|_, value| *value != 0);
+            tree.retain(|_, value| *value != 0);
+            prop_assert!(map.keys().eq(tree.keys()));
             prop_assert_eq!(format!("{map:?}"), format!("{tree:?}"));
             prop_assert_eq!(stored::hash(&map, 1), stored::hash(&tree, 1));
         }

@@ -144,12 +144,43 @@ pub mod report {
 /// Everything that is replicated.
 pub mod snapshot {
     use holdfast_state::Snapshot;
+    use holdfast_types::shared_map::SharedMap;
+    use prost::encoding::{DecodeContext, decode_key, skip_field};
 
-    use super::{Convert, DecodeError, Payload as _, SNAPSHOT_FORMAT, decode_versioned};
+    use super::{Convert, DecodeError, Payload as _, SNAPSHOT_FORMAT, decode_versioned, pb};
+    use crate::convert::snapshot::service;
+
+    /// Number of the field `services`.
+    const SERVICES: u32 = 14;
 
     /// The bytes of a snapshot.
+    ///
+    /// Services are converted one at a time. All their messages at once would be a second copy of the state.
     pub fn encode(snapshot: &Snapshot) -> Vec<u8> {
-        snapshot.to_proto().to_bytes()
+        let others = Snapshot { services: SharedMap::new(), ..snapshot.clone() };
+        let mut bytes = others.to_proto().to_bytes();
+        let after = bytes.split_off(place_of_services(&bytes));
+        for state in snapshot.services.values() {
+            let one = pb::Snapshot { services: vec![service(state)], ..Default::default() };
+            bytes.extend_from_slice(&one.to_bytes());
+        }
+        bytes.extend_from_slice(&after);
+        bytes
+    }
+
+    /// Returns the offset at which the services belong. Fields are in the order of their numbers.
+    fn place_of_services(bytes: &[u8]) -> usize {
+        let mut rest = bytes;
+        loop {
+            let place = bytes.len() - rest.len();
+            let is_before = decode_key(&mut rest).is_ok_and(|(field, kind)| {
+                field < SERVICES
+                    && skip_field(kind, field, &mut rest, DecodeContext::default()).is_ok()
+            });
+            if !is_before {
+                return place;
+            }
+        }
     }
 
     /// The snapshot that bytes hold. Errors: see [`DecodeError`].

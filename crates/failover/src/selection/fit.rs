@@ -6,9 +6,8 @@
 //!
 //! Verdicts change nothing here; departures and returns do that, with their gates.
 
-use alloc::collections::BTreeMap;
-
 use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::small_map::SmallMap;
 use holdfast_types::spec::{Policy, Pool};
 
 use super::selector::{Lens, Selector};
@@ -62,7 +61,7 @@ impl Selector<'_> {
     }
 
     /// Returns the admissions of the declared endpoints; new ones are admitted only on trust.
-    fn admissions(&self) -> BTreeMap<EndpointName, Admission> {
+    fn admissions(&self) -> SmallMap<EndpointName, Admission> {
         let anew = self.begins_anew();
         let first = if anew || self.trusting() { Admission::In } else { Admission::New };
         let known = |name: &EndpointName| {

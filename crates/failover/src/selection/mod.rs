@@ -53,6 +53,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use holdfast_types::id::{EndpointName, OverrideId, PoolName};
+use holdfast_types::small_map::SmallMap;
 use holdfast_types::spec::Service;
 use holdfast_types::time::Timestamp;
 
@@ -72,7 +73,7 @@ pub struct Automatic {
     /// Pool that serves instead, while orders leave the one in charge too few endpoints.
     pub detour: Option<PoolName>,
     /// Admission of each endpoint to the answers.
-    pub admission: BTreeMap<EndpointName, Admission>,
+    pub admission: SmallMap<EndpointName, Admission>,
     /// Pool that answers the address family of which the serving pool has no usable endpoint.
     pub family_pool: Option<PoolName>,
     /// Share of its weight, in percent, of each endpoint that advisory checks limit.

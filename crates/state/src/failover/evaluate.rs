@@ -67,7 +67,6 @@ impl State {
     ) {
         let at = self.data.at;
         let group_full_until = self.group_full_until();
-        let pools_only = self.data.logic_version >= POOL_MOVES_ONLY;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
         let mut covered = self.covered(id);
         covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
@@ -114,7 +113,7 @@ impl State {
                 pin,
                 current: &service.selection,
                 last_good: service.last_good.as_ref(),
-                departures: pools_only.then_some(&service.departures),
+                departures: (version >= POOL_MOVES_ONLY).then_some(&service.departures),
                 version_8: version >= DRAINED_BEFORE_DOWN,
                 version_9: version >= JOINT_READMISSION,
                 version_15: version >= BUDGET_ON_RECOVERY,
@@ -192,7 +191,8 @@ impl State {
             }
             note_blocked(work, id, service.blocked.as_ref(), blocked.as_ref());
             let changed = !selection.same_answer(&service.selection);
-            let from = core::mem::replace(&mut service.selection, selection);
+            // A clone has no spare capacity, and each service keeps its selection for long.
+            let from = core::mem::replace(&mut service.selection, selection.clone());
             service.automatic = automatic;
             service.blocked = blocked;
             service.recheck = recheck;

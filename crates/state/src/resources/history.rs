@@ -153,6 +153,8 @@ impl State {
             let (reason, ticket) = (new.reason.clone(), new.ticket.clone());
             work.emit(key.service(), Event::ChangeExplained { reason, ticket });
         }
+        // Most declarations have one revision, and `push` would make room for four.
+        kept.reserve_exact(1);
         kept.push(new);
         while kept.len() > Revision::MOST_OF_ONE {
             kept.remove(0);

@@ -346,11 +346,11 @@ pub struct ServiceState {
     /// Time of the last decision.
     pub decided_at: Timestamp,
     /// Endpoints by name.
-    pub endpoints: BTreeMap<EndpointName, EndpointState>,
+    pub endpoints: SmallMap<EndpointName, EndpointState>,
     /// TTL of the answers.
     pub ttl: Ttl,
     /// Result of the last change that was followed at name servers and resolvers.
-    pub convergence: Option<Convergence>,
+    pub convergence: Option<Arc<Convergence>>,
     /// Times at which dead endpoints left the answer.
     pub departures: BTreeMap<EndpointName, Departures>,
     /// Earliest time at which a blocked change may happen.

@@ -17,7 +17,7 @@ mod primitive;
 mod recovery;
 mod regions;
 mod resources;
-mod snapshot;
+pub(crate) mod snapshot;
 mod zones;
 
 pub use audit::retention::retention_command;

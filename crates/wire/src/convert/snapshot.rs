@@ -406,7 +406,7 @@ fn from_dynamic(protos: Vec<holdfast_v1::Record>) -> Result<Dynamic, DecodeError
     Ok(dynamic.into_iter().collect())
 }
 
-fn service(state: &ServiceState) -> pb::ServiceState {
+pub(crate) fn service(state: &ServiceState) -> pb::ServiceState {
     let leased = state.leased.iter().map(|(endpoint, lease)| pb::LeasedEndpoint {
         endpoint: endpoint.to_string(),
         lease: lease.clone(),
@@ -425,7 +425,7 @@ fn service(state: &ServiceState) -> pb::ServiceState {
         decided_at_ms: state.decided_at.0,
         endpoints: state.endpoints.iter().map(endpoint).collect(),
         ttl: Some(state.ttl.to_proto()),
-        convergence: state.convergence.as_ref().map(Convert::to_proto),
+        convergence: state.convergence.as_deref().map(Convert::to_proto),
         departures: state
             .departures
             .iter()
@@ -461,7 +461,7 @@ fn from_service(
         decided_at: Timestamp(proto.decided_at_ms),
         endpoints: each("endpoints", proto.endpoints, from_endpoint)?,
         ttl: required("ttl", proto.ttl)?,
-        convergence: optional("convergence", proto.convergence)?,
+        convergence: optional("convergence", proto.convergence)?.map(Arc::new),
         departures: each("departures", proto.departures, |proto: pb::Departures| {
             let times = proto.times_ms.into_iter().map(Timestamp).collect();
             Ok((parse("endpoint", &proto.endpoint)?, Departures::at(times)))

@@ -237,6 +237,8 @@ fn try_all(bytes: &[u8]) {
     let _ = outcome::decode(bytes);
     let _ = report::decode(bytes);
     if let Ok(value) = snapshot::decode(bytes) {
+        let whole = crate::pb::Payload::to_bytes(&value.to_proto());
+        assert!(snapshot::encode(&value) == whole, "services are encoded in their place");
         assert_eq!(snapshot::decode(&snapshot::encode(&value)), Ok(value));
     }
 }

@@ -149,7 +149,7 @@ impl State {
                 moves: Vec::new(),
                 steps: Vec::new(),
                 decided_at: at,
-                endpoints: BTreeMap::new(),
+                endpoints: SmallMap::default(),
                 ttl: Ttl::declared(calm_ttl(&spec.dns, self.data.settings.ttl_floor)),
                 convergence: None,
                 departures: BTreeMap::new(),
@@ -206,7 +206,8 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: 
     let declared: BTreeMap<&EndpointName, &Endpoint> =
         old.endpoints().map(|(_, endpoint)| (&endpoint.name, endpoint)).collect();
     let same_checks = old.checks == spec.checks;
-    let mut known = core::mem::take(&mut state.endpoints);
+    let mut known: BTreeMap<_, _> = core::mem::take(&mut state.endpoints).into_iter().collect();
+    let mut fitted = Vec::with_capacity(spec.endpoints().count());
     let dependencies = fit_dependencies(&mut known, &old, spec, mark.unwrap_or_default());
     for (_, endpoint) in spec.endpoints() {
         let before = declared.get(&endpoint.name);
@@ -232,8 +233,9 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: 
             state.automatic.admission.remove(&endpoint.name);
             after.flaps = Flaps::default();
         }
-        state.endpoints.insert(endpoint.name.clone(), after);
+        fitted.push((endpoint.name.clone(), after));
     }
+    state.endpoints = fitted.into_iter().collect();
     if let Some(first) = spec.first_endpoint().and_then(|it| state.endpoints.get_mut(&it.name)) {
         for (name, check) in dependencies {
             first.checks.insert(name, check);

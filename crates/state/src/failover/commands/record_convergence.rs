@@ -7,6 +7,7 @@
 //! be the present epoch, unless the record says that the answer changed again.
 
 use alloc::format;
+use alloc::sync::Arc;
 
 use holdfast_failover::propagation::{Convergence, Ending};
 use holdfast_types::id::ServiceId;
@@ -26,7 +27,9 @@ impl State {
     ) -> Result<Reply, Rejection> {
         self.check_term(term)?;
         check(self.service(id)?, convergence)?;
-        self.change_service(id, |service, _| service.convergence = Some(convergence.clone()));
+        self.change_service(id, |service, _| {
+            service.convergence = Some(Arc::new(convergence.clone()))
+        });
         self.published.mark(id);
         work.emit(Some(id), Event::FailoverConverged(convergence.clone()));
         Ok(Reply::Done)

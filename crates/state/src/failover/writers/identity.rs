@@ -48,10 +48,8 @@ impl ServiceState {
         let found = self.writer.as_ref().and_then(|it| self.spec.endpoint(it.selected()));
         if let Some((pool, endpoint)) = found {
             (self.automatic.active, self.automatic.detour) = (Some(pool.name.clone()), None);
-            let admission =
-                self.automatic.admission.entry(endpoint.name.clone()).or_insert(Admission::In);
-            if *admission == Admission::New {
-                *admission = Admission::In;
+            if self.automatic.admission.get(&endpoint.name) != Some(&Admission::Out) {
+                self.automatic.admission.insert(endpoint.name.clone(), Admission::In);
             }
         }
     }
