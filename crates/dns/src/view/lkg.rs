@@ -240,8 +240,13 @@ fn room(file: &fs::Metadata) -> u64 {
 }
 
 fn encode(cluster: &str, answers: &Answers) -> Result<Vec<u8>, LkgError> {
-    let Encoded { bytes: body, version, .. } =
-        stored::encode(&(cluster, answers), answers.logic_version.max(1));
+    let (content, version) = ((cluster, answers), answers.logic_version.max(1));
+    // Both give the same bytes, but the first pass of `encode` is in vain if a name has new parts.
+    let has_new_parts = answers.names.values().any(|name| name.serving.is_some());
+    let Encoded { bytes: body, version, .. } = match has_new_parts {
+        true => stored::encode_whole(&content, version),
+        false => stored::encode(&content, version),
+    };
     let length = body.len() as u64;
     if length > MAX_FILE - PREFIX as u64 {
         return Err(LkgError::Encode {
