@@ -232,8 +232,8 @@ async fn without_a_quorum_a_token_reads_until_it_expires() {
     agent.lose_quorum();
     assert_eq!(agent.services(&secret).await.expect("a stale read").len(), 2);
     *agent.node.replica.since_contact.lock().expect("not poisoned") = 2 * HOUR;
-    check(&end_of(stream).await, Code::Unauthenticated, "INVALID_TOKEN", "has expired");
     agent.services(&secret).await.expect_err("it has expired");
+    check(&end_of(stream).await, Code::Unauthenticated, "INVALID_TOKEN", "has expired");
 }
 
 #[tokio::test]

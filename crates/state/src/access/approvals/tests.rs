@@ -156,6 +156,20 @@ fn a_region_group_enforces_the_global_policy_and_cannot_change_it() {
 }
 
 #[test]
+fn a_change_that_the_second_person_rejects_is_never_made() {
+    let mut state = guarded();
+    let id = request(&mut state, pin("test"));
+    let decision = ApprovalDecision::Reject;
+    let reject = Command::DecideApproval { id, decision, comment: String::new() };
+    send(&mut state, "ben", reject).expect("ben may decide it");
+    assert_eq!(state.data.approvals[&id].request.status, ApprovalStatus::Rejected);
+    assert_eq!(state.data.overrides.len(), 0);
+    let refusal = approve(&mut state, id).expect_err("it is closed");
+    assert!(refusal.to_string().contains("was already rejected by ben"), "{refusal}");
+    assert_eq!(state.data.overrides.len(), 0);
+}
+
+#[test]
 fn a_pending_change_survives_a_restore() {
     let mut state = guarded();
     let id = request(&mut state, pin("test"));
