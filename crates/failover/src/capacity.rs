@@ -29,7 +29,8 @@ pub fn needs_approval(spec: &Service, pool: &Pool, percent: impl Fn(&Endpoint) -
 
 /// Returns what the served endpoints can carry together, if that is not all the traffic.
 ///
-/// While nothing is up there is no shortage to report: that is an outage.
+/// While nothing is up there is no shortage to report: that is an outage. A pool to which an address
+/// family has failed over must be able to carry all the traffic, as for the approval of that move.
 pub fn shortage(
     spec: &Service,
     selection: &Selection,
@@ -37,6 +38,10 @@ pub fn shortage(
 ) -> Option<u32> {
     if selection.basis == Basis::AllDown || spec.pools.iter().all(|it| it.capacity.is_none()) {
         return None;
+    }
+    if let Some(name) = selection.family_pool() {
+        let standby = spec.pools.iter().find(|pool| pool.name == *name)?;
+        return of_pool(standby, |one| percent(&one.name)).filter(|it| *it < u32::from(FULL));
     }
     let names: BTreeSet<&EndpointName> = selection.served.iter().map(|one| &one.endpoint).collect();
     let served = |one: &Endpoint| if names.contains(&one.name) { percent(&one.name) } else { 0 };

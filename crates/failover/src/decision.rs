@@ -101,14 +101,26 @@ impl Selection {
 
     /// Returns the pools between which a change moves all clients, or else those of one family.
     pub fn pool_move<'a>(&'a self, to: &'a Self) -> Option<[Option<&'a PoolName>; 2]> {
-        let active = self.active.as_ref();
         if self.active != to.active {
-            return Some([active, to.active.as_ref()]);
+            return Some([self.active.as_ref(), to.active.as_ref()]);
         }
-        let family = to.family.as_ref().or(self.family.as_ref())?.family;
-        let from = self.separate(family).and_then(|one| one.pool.as_ref()).or(active);
-        let next = to.separate(family).map_or(active, |one| one.pool.as_ref());
-        (next.is_some() && from != next && to.basis != Basis::AllDown).then_some([from, next])
+        self.family_move(to).map(|(_, pools)| pools)
+    }
+
+    /// Returns the family that a change moves alone, and the pools between which it moves.
+    fn family_move<'a>(
+        &'a self,
+        to: &'a Self,
+    ) -> Option<(AddressFamily, [Option<&'a PoolName>; 2])> {
+        if self.active != to.active || to.basis == Basis::AllDown {
+            return None;
+        }
+        let active = self.active.as_ref();
+        to.family.iter().chain(&self.family).map(|it| it.family).find_map(|family| {
+            let from = self.separate(family).and_then(|one| one.pool.as_ref()).or(active);
+            let next = to.separate(family).map_or(active, |one| one.pool.as_ref());
+            (next.is_some() && from != next).then_some((family, [from, next]))
+        })
     }
 
     /// Returns the pool that an operator names to approve a change.
@@ -118,9 +130,8 @@ impl Selection {
 
     /// Returns what an approval of a change permits.
     pub fn approval<'a>(&'a self, to: &'a Self) -> Option<ApprovedMove<'a>> {
-        let is_partial = self.active == to.active && self.pool_move(to).is_some();
-        let separate = to.family.as_ref().or(self.family.as_ref()).filter(|_| is_partial);
-        Some(ApprovedMove { pool: self.destination(to)?, family: separate.map(|it| it.family) })
+        let family = self.family_move(to).map(|(family, _)| family);
+        Some(ApprovedMove { pool: self.destination(to)?, family })
     }
 
     /// Returns the served endpoints whose clients a move between pools leads away.
@@ -139,7 +150,12 @@ impl Selection {
 
     /// Returns `true` if a family has lost all its endpoints, while the other one has not.
     pub fn is_all_down_in(&self, family: AddressFamily) -> bool {
-        self.separate(family).is_some_and(|one| one.basis == Basis::AllDown)
+        let Some(answer) = self.family.as_deref() else { return false };
+        if answer.family == family {
+            return answer.basis == Basis::AllDown;
+        }
+        // The other family has a standby, and the pool in charge serves nothing.
+        answer.pool.is_some() && self.served.iter().all(|one| answer.permits(one, answer.family))
     }
 
     /// Returns the endpoints whose addresses the clients of a family get.

@@ -21,7 +21,7 @@ impl Selector<'_> {
     /// Leaves what is down.
     ///
     /// If no move to another pool is possible, the pool in charge still drops its dead endpoints as
-    /// long as others remain.
+    /// long as others remain, or IPv4 has a standby.
     pub(super) fn depart(&self, course: &mut DecisionContext) {
         let cause = self.departure_cause(course);
         let next = self.left(course, true);
@@ -115,8 +115,13 @@ impl Selector<'_> {
         let down = |one: &Served| self.footing(&one.endpoint).judged == Verdict::Down;
         if current.served.iter().any(down) && course.selection.basis != Basis::AllDown {
             Some(Cause::Failed)
+        } else if course.by_people {
+            None
+        } else if self.is_ipv6_held() {
+            // Its dead endpoints left the answer when the failover was blocked.
+            Some(Cause::Failed)
         } else {
-            (!course.by_people).then_some(Cause::Recovered)
+            Some(Cause::Recovered)
         }
     }
 

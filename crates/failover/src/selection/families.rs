@@ -7,10 +7,14 @@
 //! or through NAT64, while a client without an A record may have nothing. So only IPv4 gets dead or
 //! drained endpoints as a last resort. And a standby never adds IPv6 to a preferred pool that
 //! declares none, because that would lead every dual-stack client away from a healthy pool.
+//!
+//! For the same reason, IPv4 that has failed over is answered alone if the pool in charge then loses
+//! IPv6 too, and a brake holds the rest of the failover.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use holdfast_types::id::PoolName;
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool, Service};
 
@@ -44,7 +48,18 @@ type Member<'a> = (&'a Pool, &'a Endpoint);
 impl<'a> Selector<'a> {
     /// Adds a separate answer for the family that a selection lacks, if there is one.
     pub(super) fn with_family(&self, mut selection: Selection, automatic: &Automatic) -> Selection {
-        let Some(family) = self.missing_family(&selection) else { return selection };
+        let family = if self.keeps_only_ipv4(&selection, automatic.family_pool.as_ref(), automatic)
+        {
+            selection = Selection {
+                active: selection.active,
+                basis: Basis::Healthy,
+                ..Selection::default()
+            };
+            Some(Ipv4)
+        } else {
+            self.missing_family(&selection)
+        };
+        let Some(family) = family else { return selection };
         let pool = automatic.family_pool.as_ref().and_then(|name| self.pool(name));
         let pool = pool.filter(|pool| self.can_answer(pool, family, automatic));
         let (served, basis) = match pool {
@@ -75,6 +90,10 @@ impl<'a> Selector<'a> {
             return;
         }
         let main = self.project_main(automatic);
+        if !is_gated && self.keeps_only_ipv4(&main, former.as_ref(), automatic) {
+            automatic.family_pool = former;
+            return;
+        }
         let Some(family) = self.missing_family(&main) else { return };
         let current = self.inputs.current;
         let answered = || current.served.iter().filter(|one| self.has(&one.address, family));
@@ -101,6 +120,43 @@ impl<'a> Selector<'a> {
             self.best_for(family, automatic).filter(|pool| is_free && is_open(pool))
         });
         automatic.family_pool = pool.map(|pool| pool.name.clone());
+    }
+
+    /// Returns `true` if IPv4 has failed over to `standby`, and stays there although the pool in
+    /// charge has nothing left.
+    fn keeps_only_ipv4(
+        &self,
+        main: &Selection,
+        standby: Option<&PoolName>,
+        automatic: &Automatic,
+    ) -> bool {
+        let current = self.inputs.current;
+        let of = |name: Option<&PoolName>| name.and_then(|name| self.pool(name));
+        main.basis == Basis::AllDown
+            && main.active == current.active
+            && current.separate(Ipv4).is_some_and(|it| it.pool.is_some())
+            && of(main.active.as_ref()).is_some_and(|it| self.members(it, Ipv6).next().is_some())
+            && of(standby).is_some_and(|it| self.can_answer(it, Ipv4, automatic))
+    }
+
+    /// Forgets the standby of IPv4 when the pool in charge answers IPv4 again, so that a waiting
+    /// IPv6 does not inherit it.
+    pub(super) fn release_standby(&self, from: &Selection, next: &mut Automatic) {
+        if from.separate(Ipv4).is_none() || !from.is_all_down_in(Ipv6) {
+            return;
+        }
+        let main = self.project_main(next);
+        if main.basis != Basis::AllDown && self.missing_family(&main) != Some(Ipv4) {
+            next.family_pool = None;
+        }
+    }
+
+    /// Returns `true` if IPv6 has no address only because its failover has been held.
+    pub(super) fn is_ipv6_held(&self) -> bool {
+        let (current, before) = (self.inputs.current, self.inputs.automatic);
+        current.is_all_down_in(Ipv6)
+            && (current.family_pool().is_some()
+                || self.pools.iter().any(|pool| self.can_answer(pool, Ipv6, before)))
     }
 
     /// Returns the best pool for a family: by its verdicts, then by `min_up`, then by rank.

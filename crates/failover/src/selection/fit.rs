@@ -33,6 +33,7 @@ impl Selector<'_> {
             self.fit_load(&mut automatic);
             self.make_up(&mut automatic);
         }
+        self.release_standby(self.inputs.current, &mut automatic);
         self.redirect(&mut automatic);
         automatic
     }

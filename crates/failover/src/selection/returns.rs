@@ -83,6 +83,7 @@ impl Selector<'_> {
         }
         let mut next = course.automatic.clone();
         next.admission.insert(endpoint.name.clone(), Admission::In);
+        self.release_standby(&course.selection, &mut next);
         if rescue {
             self.leave_dead_pool(&mut next);
         }

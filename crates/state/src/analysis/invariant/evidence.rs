@@ -18,7 +18,7 @@ use holdfast_failover::quorum::{self, Verdict};
 use holdfast_failover::status::Agent;
 use holdfast_types::id::{CheckName, EndpointName, RegionName, ServiceId};
 use holdfast_types::logic_version::QUORUM_OF_OPINIONS;
-use holdfast_types::spec::{CheckKind, Quorum, RegionRule};
+use holdfast_types::spec::{AddressFamily, CheckKind, Quorum, RegionRule};
 
 use super::{Property, Violation, brings_services, broken};
 use crate::audit::chain::Record;
@@ -143,8 +143,12 @@ impl Evidence {
         let fail = |what| {
             Err(broken(Property::S3, format!("{service} moved as {} {what}", cause.label())))
         };
+        // Dead IPv6 addresses leave the answer while their failover is still held.
+        let completes_ipv6 = from.is_all_down_in(AddressFamily::Ipv6)
+            && !to.is_all_down_in(AddressFamily::Ipv6)
+            && any(to, Verdict::Up);
         match cause {
-            Cause::Failed if !any(from, Verdict::Down) => {
+            Cause::Failed if !any(from, Verdict::Down) && !completes_ipv6 => {
                 return fail(format!("although nothing it served is down: {:?}", from.served));
             }
             // What an operator forces up is up by order: the order is the evidence.
