@@ -41,16 +41,21 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
     }
 }
 
-/// Everything that is unusual about a service, in one line; `-` if nothing is.
-pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
-    let mut notes = Vec::new();
+/// Describes the acknowledged alerts of a service.
+fn acknowledgements(line: &pb::ServiceLine, now: u64) -> Vec<String> {
     let taken = line.acknowledged.iter();
     let taken = taken.filter_map(|alert| Some((&alert.key, alert.acknowledged.as_ref()?)));
     let taken = taken.map(|(key, one)| format!("{key} {}", humanize::acknowledged(one, now)));
-    notes.extend(taken.take(MAX_ACKNOWLEDGED));
+    let mut notes: Vec<String> = taken.take(MAX_ACKNOWLEDGED).collect();
     if line.acknowledged.len() > MAX_ACKNOWLEDGED {
         notes.push(format!("{} more acknowledged", line.acknowledged.len() - MAX_ACKNOWLEDGED));
     }
+    notes
+}
+
+/// Everything that is unusual about a service, in one line; `-` if nothing is.
+pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
+    let mut notes = acknowledgements(line, now);
     if line.blocked() != pb::BlockReason::Unspecified {
         notes.push(format!("blocked by {}", humanize::block(line.blocked)));
     }
@@ -104,7 +109,9 @@ pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
         notes.push(format!("{} of {} served are down{by}", line.served_down, line.served));
     }
     if !line.unjudged.is_empty() {
-        notes.push("health unknown".to_owned());
+        let mut checks: Vec<&str> = line.unjudged.iter().map(|one| one.check.as_str()).collect();
+        checks.dedup();
+        notes.push(format!("cannot evaluate check {}", humanize::first(&checks, MOST_NAMED)));
     }
     if line.stale {
         notes.push("stale health status".to_owned());

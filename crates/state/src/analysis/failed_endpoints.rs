@@ -15,10 +15,11 @@ use crate::view::View;
 /// Most endpoints that a text names.
 const MOST_NAMED: usize = 5;
 
-/// Names the endpoints that are down for an alert, with their causes; `None` if there are none.
+/// Names the endpoints that are down or unchecked for an alert, with their causes; `None` if there are none.
 pub(super) fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
     let (family, labels) = (key.family()?, &view.alerts.get(key)?.labels);
     let mut services: Vec<_> = match family {
+        F::CheckUnjudged => return abstention(view, key, labels.get("check")),
         F::JourneyFails | F::RegionDown => {
             let effects =
                 view.alerts.iter().filter(|(_, it)| it.is_firing() && it.causes.contains(key));
@@ -63,6 +64,16 @@ pub(super) fn failed_endpoints(view: &View, key: &AlertKey) -> Option<String> {
     }
     named.extend((more > 0).then(|| format!("and {more} more")));
     (!named.is_empty()).then(|| named.join("; "))
+}
+
+/// Says why an observer cannot evaluate a check, for the first endpoint that has such a report.
+fn abstention(view: &View, key: &AlertKey, check: &str) -> Option<String> {
+    let service = view.services.get(&key.service()?)?;
+    service.endpoints.iter().find_map(|endpoint| {
+        let status = endpoint.checks.iter().find(|it| it.check.as_str() == check)?;
+        let why = status.opinions.iter().find_map(|opinion| opinion.abstention.as_ref())?;
+        Some(format!("check {check} of {} cannot be evaluated: {why}", endpoint.endpoint))
+    })
 }
 
 /// Says which required check fails, and how.

@@ -13,6 +13,7 @@ use holdfast_failover::observation::ObserverState;
 use holdfast_failover::sample::{Abstention, AbstentionKind};
 use holdfast_failover::status::{CheckStatus, ServiceStatus};
 use holdfast_types::id::{AgentId, CheckName, EndpointName};
+use holdfast_types::spec::CheckEffect;
 
 use super::Reason;
 use crate::view::View;
@@ -49,12 +50,14 @@ fn nobody_judges(check: &CheckStatus) -> Option<&Abstention> {
     check.opinions.iter().find_map(|opinion| opinion.abstention.as_ref()).filter(|_| !judged)
 }
 
-/// Returns the required checks of a service that no observer can judge.
+/// Returns the required and advisory checks of a service that no observer can judge.
 pub fn unjudged(status: &ServiceStatus) -> Vec<Unjudged> {
     let mut found: BTreeMap<(&CheckName, AbstentionKind), Unjudged> = BTreeMap::new();
     for endpoint in &status.endpoints {
-        let required = endpoint.checks.iter().filter(|one| status.spec.is_required(&one.check));
-        for (check, why) in required.filter_map(|c| Some((c, nobody_judges(c)?))) {
+        let effective = endpoint.checks.iter().filter(|one| {
+            status.spec.check(&one.check).is_some_and(|it| it.effect != CheckEffect::Shadow)
+        });
+        for (check, why) in effective.filter_map(|c| Some((c, nobody_judges(c)?))) {
             let (name, endpoint) = (&check.check, &endpoint.endpoint);
             let first = || Unjudged {
                 check: name.clone(),
