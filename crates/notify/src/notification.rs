@@ -78,6 +78,8 @@ pub struct FurtherAlert {
     pub acknowledged: Option<Acknowledgement>,
     /// One sentence about the alert.
     pub summary: String,
+    /// Reason of the alert; may be empty.
+    pub reason: String,
 }
 
 /// The state of an alert.

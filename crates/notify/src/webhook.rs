@@ -16,13 +16,15 @@ use crate::notification::{Notification, NotificationStatus};
 use crate::receiver::Instance;
 use crate::secret::Secret;
 use crate::template;
-use crate::text::{fitting, hash_of, without_nulls};
+use crate::text::{cut, fitting, hash_of, without_nulls};
 use crate::tls::authorities_in;
 
 /// The time limit of a request.
 const LIMIT: Duration = Duration::from_secs(15);
 /// The most bytes of a body.
 const LONGEST_BODY: usize = 20_000;
+/// The longest reason of a further alert, so that a full list fits into a body.
+const LONGEST_FURTHER_REASON: usize = 400;
 /// The error for a receiver without secrets, or with an invalid one.
 const WRONG_SECRETS: &str = "secrets: each one is whsec_ and 24 to 64 bytes in base64; make one \
                              with `openssl rand -base64 32`";
@@ -220,6 +222,7 @@ fn news(notification: &Notification) -> Value {
     without_nulls(json!({
         "key": notification.key,
         "summary": notification.summary,
+        "reason": (!notification.reason.is_empty()).then_some(&notification.reason),
         "cluster": notification.cluster,
         "command": notification.command,
         "details": details(notification),
@@ -240,6 +243,7 @@ fn data(notification: &Notification) -> Value {
             "still_fires": still_fires,
             "acknowledged": alert.acknowledged.as_ref().map(answer),
             "summary": alert.summary,
+            "reason": (!alert.reason.is_empty()).then(|| cut(&alert.reason, LONGEST_FURTHER_REASON)),
         }))
     });
     let further: Vec<Value> = further.collect();
@@ -367,5 +371,18 @@ mod tests {
     fn the_longest_texts_keep_to_the_limit() {
         let length = Instance::body(&&webhook(&[]), &endless()).to_string().len();
         assert!(length <= LONGEST_BODY, "{length}");
+    }
+
+    #[test]
+    fn each_alert_of_a_group_and_a_failover_have_their_reasons() {
+        let reason = "e1 fails check order: create: status 500";
+        let alert = |reason: String| crate::FurtherAlert { reason, ..Default::default() };
+        let mut further = vec![alert(reason.repeat(100)); 20];
+        further[0] = alert(reason.into());
+        let body = Instance::body(&&webhook(&[]), &Notification { further, ..checkout_down() });
+        assert_eq!(body["data"]["further"][0]["reason"], reason);
+        assert_eq!(body["data"]["more"], 0, "long reasons displace no alert");
+        let failover = event(&Notification { event: Some("failover".into()), ..checkout_down() });
+        assert_eq!(failover["data"]["reason"], checkout_down().reason);
     }
 }

@@ -205,12 +205,14 @@ impl<'a> Mentioned<'a> {
     }
 
     fn further(&self, view: &View) -> FurtherAlert {
+        let (advice, instead) = (advice(view, self.key), self.told_instead(view));
         FurtherAlert {
             key: self.key.to_string(),
             status: self.status,
-            still_fires: self.told_instead(view).is_some(),
+            still_fires: instead.is_some(),
             acknowledged: self.acknowledged(),
-            summary: advice(view, self.key).summary,
+            summary: advice.summary,
+            reason: instead.map_or(advice.reason, ToOwned::to_owned),
         }
     }
 

@@ -13,7 +13,7 @@ pub(super) fn write(attempt: &Attempt, view: &View, (cluster, manual): Origin<'_
     all.sort();
     let Some((first, further)) = all.split_first() else { return Notification::default() };
     let FailoverEvent { at, service, from, to, family, planned } = first;
-    let alert = AlertKey::new(AlertFamily::FailedOver.label(), service);
+    let alert = AlertKey::new(AlertFamily::FailedOver.label(), &format!("{service}:{from}"));
     let advice = advice(view, &alert).with_manual_at(manual);
     let details = [("service", service), ("from", from), ("to", to)];
     let details = details.map(|(name, value)| (name.to_owned(), value.clone()));
@@ -34,6 +34,7 @@ pub(super) fn write(attempt: &Attempt, view: &View, (cluster, manual): Origin<'_
             0 => first.to_string(),
             more => format!("{first}, the first of {} failovers", more + 1),
         },
+        reason: advice.reason.clone(),
         cluster: cluster.to_owned(),
         began: Some(*at),
         runbook: advice.has_link().then_some(advice.runbook),
