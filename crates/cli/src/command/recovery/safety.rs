@@ -87,8 +87,26 @@ pub(crate) async fn approve(args: ApproveArgs, session: &Session) -> Outcome {
     };
     let what = format!("approve the failover of service {service}");
     let answer = rpc!(client.call(what), overrides.approve_move(message)).await?;
-    let text = format!("{service} fails over to pool {to} (index {})", answer.index);
+    // The approval is committed, so a failure to read the result only shortens the message.
+    client.begin_again();
+    let message = pb::GetStatusRequest {
+        consistency: pb::Consistency::Linearizable.into(),
+        namespace: service.namespace().to_owned(),
+        ..Default::default()
+    };
+    let status = rpc!(client.call("read the status"), status.get_status(message)).await;
+    let (name, lines) = (service.to_string(), status.map(|it| it.services).unwrap_or_default());
+    let family = lines.into_iter().find(|line| line.id == name).and_then(|line| line.family);
+    let text =
+        format!("{} (index {})", approved(&name, to.as_str(), family.as_ref()), answer.index);
     session.finish(&Page::line(json::of(&answer), text))
+}
+
+/// Describes an approved failover or failback; `family` is the separate answer that resulted.
+fn approved(service: &str, to: &str, family: Option<&pb::FamilyAnswer>) -> String {
+    let alone = family.filter(|it| it.pool.as_deref() == Some(to));
+    let clients = alone.map(|it| format!(" for {} clients", crate::humanize::family(it.family)));
+    format!("approved the move of {service} to pool {to}{}", clients.unwrap_or_default())
 }
 
 /// Ends what a plan has laid on a service.

@@ -26,7 +26,14 @@ pub(super) fn event(record: &pb::AuditRecord) -> Option<&Event> {
 /// The change of a record that shifted traffic; not a first answer, or a change of the manifest.
 pub(super) fn failover(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged> {
     let Event::SelectionChanged(change) = event(record)? else { return None };
-    let names = |selection: &Option<pb::Selection>| humanize::selection(selection.as_ref());
+    let names = |selection: &Option<pb::Selection>| {
+        // A family that waits for its failover changes only the order of the endpoints.
+        let mut sorted = selection.clone();
+        if let Some(sorted) = &mut sorted {
+            sorted.served.sort_by(|one, other| one.endpoint.cmp(&other.endpoint));
+        }
+        humanize::selection(sorted.as_ref())
+    };
     let is_planned =
         matches!(change.cause(), pb::Cause::Declared | pb::Cause::Judged | pb::Cause::Load);
     (!is_planned && names(&change.before) != names(&change.after)).then_some(change)
@@ -93,7 +100,8 @@ pub(super) fn describe(
             ref back => format!("failback, because {} recovered", humanize::first(back, 3)),
         },
         pb::Cause::Failed => {
-            failures(&left, earlier).unwrap_or_else(|| "an endpoint failed".to_owned())
+            let failed = if left.is_empty() { withdrawn(record, earlier) } else { left };
+            failures(&failed, earlier).unwrap_or_else(|| "an endpoint failed".to_owned())
         }
         _ => {
             let entry = earlier.iter().filter(|one| one.index == record.index);
@@ -122,6 +130,13 @@ fn difference<'a>(one: &'a Option<pb::Selection>, other: &Option<pb::Selection>)
     let served = one.iter().flat_map(|selection| &selection.served);
     let only = served.filter(|one| others().all(|it| it.endpoint != one.endpoint));
     only.map(|one| one.endpoint.as_str()).collect()
+}
+
+/// The endpoints that last left the answer before a record, as IPv6 does while its failover waits.
+fn withdrawn<'a>(record: &pb::AuditRecord, earlier: &'a [pb::AuditRecord]) -> Vec<&'a str> {
+    let changes = earlier.iter().rev().filter(|one| one.index < record.index).filter_map(failover);
+    let mut left = changes.map(|change| difference(&change.before, &change.after));
+    left.find(|names| !names.is_empty()).unwrap_or_default()
 }
 
 /// Those of the endpoints that were down, with their errors.

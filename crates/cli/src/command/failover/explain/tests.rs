@@ -233,3 +233,36 @@ fn a_target_is_a_service_if_it_can_be_one() {
         assert_eq!(text.parse().ok().as_ref().map(Target::object).as_deref(), object, "{text}");
     }
 }
+
+/// The record of a change of the answer, caused by a failure.
+fn failed(index: u64, before: &[&str], after: &[&str]) -> pb::AuditRecord {
+    let [before, after] = [before, after].map(|names| {
+        let served = names.iter().filter_map(|name| selection("eu", name)).flat_map(|it| it.served);
+        Some(pb::Selection { served: served.collect(), ..selection("eu", "")? })
+    });
+    let cause = pb::Cause::Failed as i32;
+    let change = pb::SelectionChanged { before, after, cause, ..Default::default() };
+    let event = Some(pb::Event { event: Some(Event::SelectionChanged(change)) });
+    pb::AuditRecord { index, event, ..Default::default() }
+}
+
+#[test]
+fn another_order_of_the_same_endpoints_is_no_failover() {
+    assert!(super::failovers::failover(&failed(1, &["e4", "e6"], &["e6", "e4"])).is_none());
+    assert!(super::failovers::failover(&failed(1, &["e4", "e6"], &["e4"])).is_some());
+}
+
+#[test]
+fn a_held_failover_of_ipv6_names_the_endpoint_that_was_withdrawn() {
+    let down = Event::VerdictChanged(pb::VerdictChanged {
+        endpoint: "e6".into(),
+        check: "web".into(),
+        after: pb::Verdict::Down as i32,
+        ..Default::default()
+    });
+    let event = Some(pb::Event { event: Some(down) });
+    let down = pb::AuditRecord { index: 1, event, ..Default::default() };
+    let records = [down, failed(1, &["e4", "e6"], &["e4"]), failed(2, &["e4"], &["e4", "u6"])];
+    let text = super::failovers::describe(&records[2], &records, 0).expect("a failover");
+    assert!(text.ends_with(": e6 failed check web"), "{text}");
+}
