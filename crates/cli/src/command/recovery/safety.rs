@@ -182,4 +182,13 @@ mod tests {
         assert!(text.starts_with("switch moves is OFF (migration): "), "{text}");
         assert!(next.starts_with("holdfast switch on moves "), "{next}");
     }
+
+    #[test]
+    fn an_approval_names_the_family_that_has_moved_alone() {
+        let (family, pool) = (pb::AddressFamily::Ipv6 as i32, Some("us".to_owned()));
+        let ipv6 = pb::FamilyAnswer { family, pool, ..Default::default() };
+        let text = |to| approved("shop", to, Some(&ipv6));
+        assert_eq!(text("us"), "approved the move of shop to pool us for IPv6 clients");
+        assert_eq!(text("eu"), "approved the move of shop to pool eu");
+    }
 }

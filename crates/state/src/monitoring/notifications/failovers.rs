@@ -138,9 +138,7 @@ fn event_of(
     }
     let stays = |old: &Served| to.served.iter().any(|new| new.endpoint == old.endpoint);
     let ([from, to], family) = if let Some([Some(old), Some(new)]) = from.pool_move(to) {
-        let alone =
-            to.family.as_ref().or(from.family.as_ref()).filter(|_| from.active == to.active);
-        ([old.to_string(), new.to_string()], alone.map(|it| it.family))
+        ([old.to_string(), new.to_string()], from.approval(to).and_then(|it| it.family))
     } else if from.served.iter().any(stays) {
         return None;
     } else {
