@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_present::traffic::Refusal;
+use holdfast_wire::pb::metadata::{ABOUT_METADATA, GROUP_METADATA, GROUPS_METADATA};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::wording::reworded;
 use tonic::metadata::{MetadataMap, MetadataValue};
@@ -16,12 +17,6 @@ pub(crate) const STALE: i32 = pb::Consistency::Stale as i32;
 /// Changes are planned on confirmed state.
 pub(crate) const CONFIRMED: i32 = pb::Consistency::Linearizable as i32;
 
-/// In a request, the group that is to respond. In a response, the region group that did.
-pub(crate) const GROUP: &str = "holdfast-group";
-/// In a request, the object whose group is to respond.
-const ABOUT: &str = "holdfast-about";
-/// In a response, the names of all region groups.
-const GROUPS: &str = "holdfast-groups";
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
@@ -89,12 +84,12 @@ impl Api {
 
     /// Calls this group, unless the name is empty.
     pub(crate) fn in_group(&self, name: &str) -> Self {
-        self.with(GROUP, name)
+        self.with(GROUP_METADATA, name)
     }
 
     /// Calls the group that has an object, such as `service/shop`, unless a group is named.
     pub(crate) fn about(&self, kind: &str, name: &str) -> Self {
-        self.with(ABOUT, &format!("{kind}/{name}"))
+        self.with(ABOUT_METADATA, &format!("{kind}/{name}"))
     }
 
     fn with(&self, key: &'static str, value: &str) -> Self {
@@ -113,13 +108,14 @@ impl Api {
 
     /// Returns the group that is named or has responded; empty for the global group by default.
     pub(crate) fn group(&self) -> &str {
-        let named = self.metadata.get(GROUP).or_else(|| self.heard.get()?.get(GROUP));
+        let named =
+            self.metadata.get(GROUP_METADATA).or_else(|| self.heard.get()?.get(GROUP_METADATA));
         named.and_then(|name| name.to_str().ok()).unwrap_or_default()
     }
 
     /// Returns the region groups that the first response named.
     pub(crate) fn region_groups(&self) -> impl Iterator<Item = &str> {
-        let names = self.heard.get().and_then(|heard| heard.get(GROUPS)?.to_str().ok());
+        let names = self.heard.get().and_then(|heard| heard.get(GROUPS_METADATA)?.to_str().ok());
         names.into_iter().flat_map(|names| names.split(','))
     }
 

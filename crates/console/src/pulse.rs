@@ -8,13 +8,14 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use holdfast_present::notices::age_in_words;
+use holdfast_wire::pb::metadata::GROUP_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use tokio::time::{Instant, timeout};
 use tonic::Code;
 use tonic::metadata::MetadataMap;
 
 use crate::Agents;
-use crate::api::{Api, GROUP, Problem, rpc};
+use crate::api::{Api, Problem, rpc};
 
 /// How long an agent may take, also over a new connection from afar.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -71,7 +72,7 @@ impl AgentChooser {
     /// Errors: no agent responds, or the viewer is refused.
     pub(crate) async fn choose(&self, metadata: &MetadataMap) -> Result<(Api, Pulse), Problem> {
         let (api, cluster) = self.best(metadata).await?;
-        let names = api.region_groups().filter(|_| !metadata.contains_key(GROUP));
+        let names = api.region_groups().filter(|_| !metadata.contains_key(GROUP_METADATA));
         let regions: Vec<_> = names.map(|name| self.region(&api, name)).collect();
         let regions = join_all(regions).await;
         Ok((api, Pulse { cluster, regions }))

@@ -19,6 +19,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use holdfast_types::RequestId;
 use holdfast_types::hash::Hash;
+use holdfast_wire::pb::metadata::{INTENT_METADATA, NOTE_METADATA};
 use holdfast_wire::pb::v1 as pb;
 use prost::Message as _;
 use tokio::sync::SemaphorePermit;
@@ -38,10 +39,6 @@ const SUBJECTS: [&str; 10] =
     ["do", "service", "what", "to", "id", "alert", "name", "region", "in", "back"];
 /// The field that marks the link to a form that was submitted without a session.
 const UNSENT: &str = "unsent";
-/// The request metadata that says why a change is made.
-const NOTE: &str = "holdfast-note-bin";
-/// The request metadata that identifies a change whose message depends on the time.
-const INTENT: &str = "holdfast-intent-bin";
 /// How long the redirect waits for the agent to apply a change.
 const APPLIED_WITHIN: Duration = Duration::from_secs(2);
 
@@ -180,11 +177,11 @@ pub(crate) async fn submit(mut visit: Visit<'_>, turn: Option<SemaphorePermit<'_
         visit.query.set("request", &uuid::Uuid::new_v4().to_string());
     }
     let intent = Hash::of(visit.here().as_bytes());
-    visit.api = visit.api.clone().with_bytes(INTENT, &intent.0);
+    visit.api = visit.api.clone().with_bytes(INTENT_METADATA, &intent.0);
     if !visit.query.get("emergency").is_empty() {
         let note =
             pb::ChangeNote { emergency: visit.query.get("emergency").to_owned(), ..<_>::default() };
-        visit.api = visit.api.clone().with_bytes(NOTE, &note.encode_to_vec());
+        visit.api = visit.api.clone().with_bytes(NOTE_METADATA, &note.encode_to_vec());
     }
     let (kind, mut action) = match plan(&visit).await {
         Ok(planned) => planned,
