@@ -134,14 +134,13 @@ async fn plan(data: ServiceData, change: Change, form: &Query) -> Result<Plan, P
     Ok(Plan { preview, send: send.boxed() })
 }
 
-/// Adds to an error what was done before it, and what else waits for an approval.
+/// Adds to an error what was done before it, and whether steps remain after an approval.
 fn explain(incomplete: Incomplete<Problem>, steps: &[Step]) -> Problem {
-    let Incomplete { error, done, later, must_repeat } = incomplete;
+    let Incomplete { error, done, must_repeat } = incomplete;
     let mut sentences = vec![error.message.clone()];
     sentences.extend(steps[..done].iter().map(|step| format!("Already done: {step}")));
-    sentences.extend(later.iter().map(|problem| format!("Then: {}", problem.message)));
     if must_repeat {
-        sentences.push("Have the requests approved in this order, then repeat this change".into());
+        sentences.push("Once it is approved, repeat this change for the remaining steps".into());
     }
     Problem { message: sentences.join(". "), ..error }
 }
@@ -240,15 +239,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_held_change_names_what_is_done_and_what_else_waits() {
+    fn a_held_change_names_what_is_done_and_that_steps_remain() {
         let held =
             |id: u64| Problem { approval: Some(id), ..Problem::invalid(format!("{id} waits")) };
         let steps = [Step::Switchover("us".parse().expect("a pool's name"))];
-        let incomplete =
-            Incomplete { error: held(4), done: 1, later: vec![held(5)], must_repeat: true };
+        let incomplete = Incomplete { error: held(4), done: 1, must_repeat: true };
         let problem = explain(incomplete, &steps);
         assert_eq!(problem.approval, Some(4));
-        let start = "4 waits. Already done: switch the writer over to pool us. Then: 5 waits. Have";
+        let start = "4 waits. Already done: switch the writer over to pool us. Once it is";
         assert!(problem.message.starts_with(start), "{}", problem.message);
     }
 }

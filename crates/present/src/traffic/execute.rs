@@ -67,13 +67,14 @@ pub struct Incomplete<E> {
     pub error: E,
     /// The number of steps that were completed.
     pub done: usize,
-    /// The errors of later steps, which were sent to request their approvals too.
-    pub later: Vec<E>,
     /// Whether the change waits for an approval, and must be repeated for its remaining steps.
     pub must_repeat: bool,
 }
 
 /// Takes the steps, and returns the resulting state.
+///
+/// It stops at a step that waits for an approval. A later step may need none, and would then take
+/// effect out of order, even if the approval is refused.
 pub async fn execute<T: Transport>(
     transport: &T,
     before: &Situation,
@@ -84,10 +85,8 @@ pub async fn execute<T: Transport>(
     let executor = Executor { transport, before, change, options, reason };
     for (done, step) in change.steps.iter().enumerate() {
         if let Err(error) = executor.step(step).await {
-            let rest = &change.steps[done + 1..];
-            let must_repeat = T::awaits_approval(&error) && !rest.is_empty();
-            let later = if must_repeat { executor.request_all(rest).await } else { Vec::new() };
-            return Err(Incomplete { error, done, later, must_repeat });
+            let must_repeat = T::awaits_approval(&error) && done + 1 < change.steps.len();
+            return Err(Incomplete { error, done, must_repeat });
         }
     }
     let error = match transport.read().await {
@@ -97,7 +96,7 @@ pub async fn execute<T: Transport>(
         },
         Err(error) => error,
     };
-    Err(Incomplete { error, done: change.steps.len(), later: Vec::new(), must_repeat: false })
+    Err(Incomplete { error, done: change.steps.len(), must_repeat: false })
 }
 
 /// Returns `true` once the pool's endpoint accepts writes. Errors: the switchover was rejected or replaced.
@@ -139,20 +138,6 @@ impl<T: Transport> Executor<'_, T> {
             Step::Return(pool) => self.return_to(pool).await,
             Step::Switchover(pool) => self.switch_over(pool).await,
         }
-    }
-
-    /// Sends steps to request their approvals, up to the first that depends on those before it.
-    async fn request_all(&self, steps: &[Step]) -> Vec<T::Error> {
-        let mut errors = Vec::new();
-        for step in steps {
-            if matches!(step, Step::Return(_) | Step::Switchover(_)) {
-                break;
-            }
-            if let Err(error) = self.step(step).await {
-                errors.push(error);
-            }
-        }
-        errors
     }
 
     async fn set(&self, order: Order, lasting: Duration) -> Result<u64, T::Error> {
@@ -348,13 +333,13 @@ mod tests {
     }
 
     #[test]
-    fn a_held_step_requests_the_approvals_that_do_not_depend_on_it() {
+    fn no_step_is_sent_after_one_that_waits_for_an_approval() {
         let drain = Step::Drain(Scope::Pool(pool("eu")), Duration::from_secs(60));
         let steps = vec![drain, clear(7), Step::Switchover(pool("us")), clear(8)];
         let (sent, incomplete) = fail_over(steps, "eu", Some(HELD));
-        let Incomplete { done, later, must_repeat, .. } = incomplete.expect("it is held");
-        assert_eq!(sent, "drain pool/eu, clear 7");
-        assert_eq!((done, later.len(), must_repeat), (0, 1, true));
+        let Incomplete { done, must_repeat, .. } = incomplete.expect("it is held");
+        assert_eq!(sent, "drain pool/eu");
+        assert_eq!((done, must_repeat), (0, true));
         assert!(!fail_over(vec![clear(7)], "eu", Some(HELD)).1.expect("it is held").must_repeat);
     }
 

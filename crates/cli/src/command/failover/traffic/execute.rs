@@ -31,12 +31,9 @@ pub(super) async fn run(
         override_rules: common.overriding.names(),
     };
     let result = traffic::execute(&calls, before, change, &options).await;
-    result.map_err(|Incomplete { mut error, done, later, must_repeat }| {
-        for failure in later {
-            error = error.fact("then:", failure.message().to_owned());
-        }
+    result.map_err(|Incomplete { mut error, done, must_repeat }| {
         if must_repeat {
-            error = error.also("approve the requests in this order, then repeat the command");
+            error = error.also("once it is approved, repeat the command for the remaining steps");
         }
         change.steps[..done].iter().fold(error, |error, step| error.fact("done:", step.to_string()))
     })
