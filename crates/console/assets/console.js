@@ -185,7 +185,7 @@ addEventListener("DOMContentLoaded", () => {
   byId("theme").hidden = false;
   addEventListener("keydown", onKey);
   addEventListener("click", onClick);
-  // A reload or a shared link must not confirm the change again.
+  // The receipt of a change is valid only once, so it does not belong in a shared link.
   const here = new URL(location);
   if (here.searchParams.has("done")) {
     here.searchParams.delete("done");

@@ -19,6 +19,7 @@ use crate::audit_cache::AuditCache;
 use crate::live::Live;
 use crate::pulse::AgentChooser;
 use crate::query::Query;
+use crate::receipts::Receipts;
 use crate::visit::Visit;
 use crate::{Grafana, actions, pages};
 
@@ -71,6 +72,7 @@ pub(crate) struct Shared {
     pub chooser: Arc<AgentChooser>,
     pub grafana: Option<Grafana>,
     pub audit: AuditCache,
+    pub receipts: Receipts,
     live: Arc<Live>,
     pages: Semaphore,
     changes: Semaphore,
@@ -85,6 +87,7 @@ impl Pages {
             chooser,
             grafana,
             audit: AuditCache::default(),
+            receipts: Receipts::default(),
             pages: Semaphore::new(PAGES_AT_ONCE),
             changes: Semaphore::new(CHANGES_AT_ONCE),
         }))

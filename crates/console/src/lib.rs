@@ -22,6 +22,7 @@ mod live;
 mod pages;
 mod pulse;
 mod query;
+mod receipts;
 mod server;
 mod shared;
 mod view;

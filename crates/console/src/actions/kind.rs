@@ -54,11 +54,6 @@ const KINDS: [(Kind, &str, &str); 24] = [
     (Kind::Decide(ApprovalDecision::Review), "review", "The review is recorded."),
 ];
 
-/// Returns the confirmation of the change of this name.
-pub(crate) fn done_message(name: &str) -> Option<&'static str> {
-    KINDS.iter().find(|one| one.1 == name).map(|one| one.2)
-}
-
 impl Kind {
     pub(crate) fn named(name: &str) -> Option<Self> {
         KINDS.iter().find(|one| one.1 == name).map(|one| one.0)
@@ -66,6 +61,11 @@ impl Kind {
 
     pub(crate) fn name(self) -> &'static str {
         KINDS.iter().find(|one| one.0 == self).map_or("", |one| one.1)
+    }
+
+    /// Returns the message that confirms the change.
+    pub(crate) fn done_message(self) -> &'static str {
+        KINDS.iter().find(|one| one.0 == self).map_or("", |one| one.2)
     }
 
     /// Returns the permissions of which a user needs one, for the change that has these fields.

@@ -26,7 +26,7 @@ use tokio::sync::SemaphorePermit;
 use tonic::Code;
 
 pub(crate) use self::incidents::note_form;
-pub(crate) use self::kind::{Kind, done_message};
+pub(crate) use self::kind::Kind;
 use crate::api::{CONFIRMED, Problem, rpc};
 use crate::command::CommandLine;
 use crate::pages;
@@ -229,7 +229,8 @@ async fn done(visit: &Visit<'_>, kind: Kind, result: String) -> Response {
         .await;
     let target = own_page(visit.query.get("back")).unwrap_or(&result);
     let (page, fields) = target.split_once('?').unwrap_or((target, ""));
-    Redirect::to(&Query::parse(fields.as_bytes()).with(page, "done", kind.name())).into_response()
+    let receipt = visit.shared.receipts.issue(&visit.user, kind.done_message());
+    Redirect::to(&Query::parse(fields.as_bytes()).with(page, "done", &receipt)).into_response()
 }
 
 /// Returns a link if it leads to a page of the console.
