@@ -72,11 +72,20 @@ impl Console {
         html
     }
 
+    /// Previews a change, and adds the digest of that preview to its form, as a browser does.
+    #[track_caller]
+    fn previewed(&self, form: &str) -> String {
+        let html = self.page(&format!("change?{form}"));
+        let field = html.split_once(r#"name="seen" value=""#);
+        let seen = field.and_then(|(_, rest)| rest.split('"').next()).unwrap_or_default();
+        format!("{form}&seen={seen}")
+    }
+
     /// Previews a change, makes it, and returns the page to which it leads.
     #[track_caller]
     fn change(&self, form: &str) -> String {
-        self.page(&format!("change?{form}"));
-        self.page(header(&self.expect(("POST", "change", form), 303), "location"))
+        let response = self.expect(("POST", "change", &self.previewed(form)), 303);
+        self.page(header(&response, "location"))
     }
 }
 
@@ -155,7 +164,8 @@ fn forms_change_a_region_group_once_and_only_when_they_are_complete() {
     let overrides =
         || json(sandbox, "override list")["overrides"].as_array().cloned().unwrap_or_default();
     let pin = "do=pin&service=cart&what=two&for=1h&reason=r&request=1";
-    console.page(&format!("change?{pin}&confirm=cart"));
+    has(&console.send("POST", "change", &format!("{pin}&confirm=cart")), "preview has changed");
+    let pin = console.previewed(pin);
     for wrong in ["", "&confirm=Cart", "&confirm=cart&for=soon", "&confirm=cart&reason="] {
         console.expect(("POST", "change", &format!("{pin}{wrong}")), 422);
     }
@@ -177,7 +187,7 @@ fn forms_change_a_region_group_once_and_only_when_they_are_complete() {
     ] {
         has(&console.change(form), expected);
     }
-    let away = "do=pause&service=cart&for=1h&reason=r&back=//other.test";
+    let away = &console.previewed("do=pause&service=cart&for=1h&reason=r&back=//other.test");
     assert!(!header(&console.expect(("POST", "change", away), 303), "location").contains("other"));
 }
 

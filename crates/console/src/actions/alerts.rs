@@ -96,6 +96,7 @@ async fn plan_silence(
     let matchers = matchers.iter().map(|text| Ok(text.parse::<Matcher>()?.to_string()));
     let matchers: Vec<String> =
         matchers.collect::<Result<_, String>>().map_err(Problem::invalid)?;
+    let basis = matchers.join("; ");
     let silence = Silence {
         matchers: matchers.into(),
         comment: visit.query.get("reason").to_owned(),
@@ -128,7 +129,7 @@ async fn plan_silence(
     let taken = Problem::invalid(format!("a silence named {name} exists; choose another name"));
     let call =
         async { call.await.map_err(|it| if it.reason == "STALE_REVISION" { taken } else { it }) };
-    Ok(Plan::of(vec![preview], call))
+    Ok(Plan::of(vec![preview], call).based_on(basis))
 }
 
 pub(super) fn unsilence(visit: &Visit<'_>) -> Action {

@@ -38,7 +38,7 @@ pub(super) fn open(visit: &Visit<'_>) -> Action {
         let id = rpc!(api, incidents.open_incident(request)).await?.id;
         Ok(Some(incident_link(&id.to_string(), api.group())))
     };
-    let plan = Ok(Plan { preview: Vec::new(), send: send.boxed() });
+    let plan = Ok(Plan { preview: Vec::new(), basis: String::new(), send: send.boxed() });
     let effect = "An incident collects the alerts, events and notes of an outage in one timeline.";
     let command = CommandLine::of("incident open").name(title).option("severity", severity);
     Action {

@@ -2,6 +2,9 @@
 //!
 //! A form carries a request id, so sending it twice changes nothing again. The cluster checks and
 //! audits every change; hiding a button is only a courtesy.
+//!
+//! A form also carries a digest of its preview. If the change would now do something else, it is not
+//! sent, and the user gets the new preview.
 
 mod alerts;
 mod approvals;
@@ -39,6 +42,8 @@ const SUBJECTS: [&str; 10] =
     ["do", "service", "what", "to", "id", "alert", "name", "region", "in", "back"];
 /// The field that marks the link to a form that was submitted without a session.
 const UNSENT: &str = "unsent";
+/// The field with the digest of the preview that the user confirms.
+const SEEN: &str = "seen";
 /// How long the redirect waits for the agent to apply a change.
 const APPLIED_WITHIN: Duration = Duration::from_secs(2);
 
@@ -59,6 +64,9 @@ struct Action {
 
 struct Plan {
     preview: Vec<Part>,
+    /// What the preview promises, as far as it can differ by the time of the confirmation. It is
+    /// empty if the subject of the change says it all.
+    basis: String,
     /// Makes the change when it is awaited. It may name another page for the result.
     send: BoxFuture<'static, Result<Option<String>, Problem>>,
 }
@@ -67,6 +75,13 @@ impl Action {
     fn new(title: String, effect: &str, back: String, plan: Result<Plan, Problem>) -> Self {
         let (effect, command) = (effect.to_owned(), CommandLine::default());
         Self { title, effect, fields: Vec::new(), command, typed: String::new(), back, plan }
+    }
+
+    /// Returns the digest of the plan's basis; empty if there is none.
+    fn digest(&self) -> String {
+        let plan = self.plan.as_ref().ok().filter(|plan| !plan.basis.is_empty());
+        plan.map(|plan| format!("{:x}", Hash::of(plan.basis.as_bytes()).prefix()))
+            .unwrap_or_default()
     }
 
     /// Adds fields. The command gets an option for each.
@@ -82,8 +97,25 @@ impl Plan {
         preview: Vec<Part>,
         call: impl Future<Output = Result<T, Problem>> + Send + 'static,
     ) -> Self {
-        Self { preview, send: call.map(|response| response.map(|_| None)).boxed() }
+        let send = call.map(|response| response.map(|_| None)).boxed();
+        Self { preview, basis: String::new(), send }
     }
+
+    fn based_on(self, basis: String) -> Self {
+        Self { basis, ..self }
+    }
+}
+
+/// Why a form is shown.
+enum Shown {
+    /// The user has not confirmed a valid plan yet.
+    Preview,
+    /// The user confirmed a preview that no longer holds.
+    Outdated,
+    /// A required entry is missing or wrong.
+    Incomplete(Problem),
+    /// The change was sent, and did not succeed.
+    Failed(Problem),
 }
 
 /// Returns the id of one call of a change. It depends on its purpose, because a repetition may have fewer calls.
@@ -147,25 +179,29 @@ async fn plan(visit: &Visit<'_>) -> Result<(Kind, Action), Problem> {
 /// Shows the preview and the form of a change. It changes nothing.
 pub(crate) async fn prepare(visit: &Visit<'_>) -> Result<Screen, Problem> {
     let (_, action) = plan(visit).await?;
-    let mut screen = form_page(visit, action, None);
+    let mut screen = form_page(visit, action, Shown::Preview);
     if !visit.query.get(UNSENT).is_empty() {
-        let text = "Your session had ended, so nothing was changed. Confirm the change again.";
-        screen.panels.insert(0, Panel::new("Not done yet").with(Part::warning(text)));
+        let text = "Your session had ended, so this submission was not sent. Confirm it again. If an \
+                    earlier submission took effect, it is not repeated.";
+        screen.panels.insert(0, Panel::new("Confirm again").with(Part::warning(text)));
     }
     Ok(screen)
 }
 
 /// Returns the link to a form that was submitted without a session, with what the user entered.
 ///
-/// If that takes more than `most` bytes, the link has only the subject of the change.
+/// If that takes more than `most` bytes, the link has only the subject and the id of the change.
 pub(crate) fn unsent_link(mut form: Query, most: usize) -> String {
     form.set(UNSENT, "1");
-    let whole = form.with("change", "request", "");
+    let whole = form.with("change", "preview", "");
     if whole.len() <= most {
         return whole;
     }
-    let fields: Vec<_> =
-        SUBJECTS.into_iter().chain([UNSENT]).map(|it| (it, form.get(it))).collect();
+    let fields: Vec<_> = SUBJECTS
+        .into_iter()
+        .chain(["request", SEEN, UNSENT])
+        .map(|it| (it, form.get(it)))
+        .collect();
     link("change", &fields)
 }
 
@@ -188,18 +224,60 @@ pub(crate) async fn submit(mut visit: Visit<'_>, turn: Option<SemaphorePermit<'_
         Err(problem) => return visit.finish(pages::failed(&visit, problem)).await,
     };
     drop(turn);
-    let sent = match (incomplete(&visit.query, &action), &mut action.plan) {
-        _ if !visit.query.get("preview").is_empty() => Err(None),
-        (_, Err(_)) => Err(None),
-        (Some(problem), _) => Err(Some(problem)),
-        (None, Ok(plan)) => send(plan).await.map_err(Some),
+    let sent = match (obstacle(&visit.query, &action), &mut action.plan) {
+        (None, Ok(plan)) => send(plan).await.map_err(Shown::Failed),
+        (shown, _) => Err(shown.unwrap_or(Shown::Preview)),
     };
     let screen = match sent {
         Ok(result) => return done(&visit, kind, result.unwrap_or(action.back)).await,
-        Err(Some(problem)) if problem.approval.is_some() => held(&visit, action, problem),
-        Err(problem) => form_page(&visit, action, problem),
+        Err(Shown::Failed(problem)) if problem.approval.is_some() => held(&visit, action, problem),
+        Err(shown) => form_page(&visit, action, shown),
     };
     visit.finish(screen).await
+}
+
+/// Returns why a submitted form is shown again instead of being sent.
+fn obstacle(form: &Query, action: &Action) -> Option<Shown> {
+    if !form.get("preview").is_empty() || action.plan.is_err() {
+        return Some(Shown::Preview);
+    }
+    if form.get(SEEN) != action.digest() {
+        return Some(Shown::Outdated);
+    }
+    incomplete(form, action).map(Shown::Incomplete)
+}
+
+/// Returns the request id of a form that is shown.
+///
+/// An earlier submission may have taken effect without a response, so the id stays. Only another
+/// preview or a refusal needs a new one, because the cluster would repeat its first response.
+fn next_request(form: &Query, action: &Action, shown: &Shown) -> String {
+    let is_refused = matches!(shown, Shown::Failed(problem) if problem.code != Code::Unavailable);
+    let is_same = !is_refused && form.get(SEEN) == action.digest();
+    match form.get("request") {
+        id if is_same && !id.is_empty() => id.to_owned(),
+        _ => uuid::Uuid::new_v4().to_string(),
+    }
+}
+
+impl Shown {
+    fn problem(self) -> Option<Problem> {
+        match self {
+            Self::Preview => None,
+            Self::Outdated => Some(Problem::new(
+                Code::Aborted,
+                "This submission was not sent, because the preview has changed. Your entries, an \
+                 earlier submission or another change may be the cause.",
+                "read the new preview, and confirm it if you still want the change",
+            )),
+            Self::Failed(problem) if problem.reason == "REQUEST_ID_REUSED" => Some(Problem::new(
+                problem.code,
+                "This form was already submitted with other entries, and may have taken effect.",
+                "check the result first; confirming again makes a second change",
+            )),
+            Self::Incomplete(problem) | Self::Failed(problem) => Some(problem),
+        }
+    }
 }
 
 /// Sends the calls of a change. They continue if the browser leaves, so that none is left half done.
@@ -212,12 +290,12 @@ async fn send(plan: &mut Plan) -> Result<Option<String>, Problem> {
 fn incomplete(form: &Query, action: &Action) -> Option<Problem> {
     if let Some(field) = action.fields.iter().find(|it| it.is_required && it.value.is_empty()) {
         return Some(Problem::invalid(format!(
-            "Nothing was changed: fill in \"{}\".",
+            "This submission was not sent: fill in \"{}\".",
             field.label
         )));
     }
     let (typed, wanted) = (form.get("confirm"), &action.typed);
-    let message = format!("Nothing was changed: you typed \"{typed}\", not \"{wanted}\".");
+    let message = format!("This submission was not sent: you typed \"{typed}\", not \"{wanted}\".");
     (!wanted.is_empty() && typed != wanted).then(|| Problem::invalid(message))
 }
 
@@ -249,13 +327,14 @@ fn form(query: &Query, submit: &str, fields: Vec<Field>, request: &str) -> Form 
     form.keep("request", request)
 }
 
-fn form_page(visit: &Visit<'_>, action: Action, failure: Option<Problem>) -> Screen {
+fn form_page(visit: &Visit<'_>, action: Action, shown: Shown) -> Screen {
+    let (request, digest) = (next_request(&visit.query, &action, &shown), action.digest());
     let Action { title, effect, mut fields, command, typed, back, plan } = action;
-    // After a timeout the change may have been made, and only the same id is safe.
-    let request = match failure.as_ref().filter(|problem| problem.code == Code::Unavailable) {
-        Some(_) => visit.query.get("request").to_owned(),
-        None => uuid::Uuid::new_v4().to_string(),
-    };
+    let failure = shown.problem();
+    if !visit.query.get("emergency").is_empty() {
+        let label = "Emergency change, without approval: why this cannot wait";
+        fields.push(Field::new("emergency", label, visit.query.get("emergency")));
+    }
     let has_preview = fields.iter().any(|field| matches!(field.name, "match" | "region"));
     let style = if typed.is_empty() { Style::Primary } else { Style::Danger };
     if !typed.is_empty() {
@@ -271,7 +350,7 @@ fn form_page(visit: &Visit<'_>, action: Action, failure: Option<Problem>) -> Scr
     let (actions, confirm) = match is_hopeless {
         true => (vec![Link { label: "Go back".to_owned(), ..cancel }], confirm),
         false => {
-            let form = form(&visit.query, &title, fields, &request);
+            let form = form(&visit.query, &title, fields, &request).keep(SEEN, &digest);
             (
                 Vec::new(),
                 confirm.with(Part::Form(Form { has_preview, style, links: vec![cancel], ..form })),
@@ -289,6 +368,7 @@ fn held(visit: &Visit<'_>, action: Action, problem: Problem) -> Screen {
     let why = Field::new("emergency", "Why this cannot wait", "").required();
     let request = uuid::Uuid::new_v4().to_string();
     let form = form(&visit.query, "Make the change now", vec![why], &request)
+        .keep(SEEN, &action.digest())
         .keep("confirm", &action.typed);
     let asked = action.fields.iter().filter(|field| !SUBJECTS.contains(&field.name));
     let form = asked.fold(form, |form, field| form.keep(field.name, &field.value));
@@ -314,6 +394,38 @@ fn held(visit: &Visit<'_>, action: Action, problem: Problem) -> Screen {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn action(basis: &str) -> Action {
+        let plan = Plan::of(Vec::new(), std::future::ready(Ok::<(), Problem>(())));
+        Action::new(String::new(), "", String::new(), Ok(plan.based_on(basis.to_owned())))
+    }
+
+    fn form_of(action: &Action) -> Query {
+        Query::parse(format!("request=1&seen={}", action.digest()).as_bytes())
+    }
+
+    #[test]
+    fn a_change_is_sent_only_if_it_does_what_its_preview_showed() {
+        let (previewed, other) = (action("clear 7"), action("clear 7, clear 8"));
+        assert!(obstacle(&form_of(&previewed), &previewed).is_none());
+        assert!(matches!(obstacle(&form_of(&previewed), &other), Some(Shown::Outdated)));
+        assert!(matches!(obstacle(&Query::default(), &other), Some(Shown::Outdated)));
+        assert!(obstacle(&Query::default(), &action("")).is_none());
+    }
+
+    #[test]
+    fn a_form_keeps_its_request_id_until_it_is_refused_or_its_preview_changes() {
+        let previewed = action("clear 7");
+        let link = unsent_link(form_of(&previewed), usize::MAX);
+        let form = Query::parse(link.trim_start_matches("change?").as_bytes());
+        let failed = |code: Code| Shown::Failed(Problem::new(code, "", ""));
+        let incomplete = Shown::Incomplete(Problem::invalid(""));
+        for shown in [Shown::Preview, incomplete, failed(Code::Unavailable)] {
+            assert_eq!(next_request(&form, &previewed, &shown), "1");
+        }
+        assert_ne!(next_request(&form, &previewed, &failed(Code::FailedPrecondition)), "1");
+        assert_ne!(next_request(&form, &action("clear 8"), &Shown::Outdated), "1");
+    }
 
     #[test]
     fn a_change_leads_back_only_to_a_page_of_the_console() {

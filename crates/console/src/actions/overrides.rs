@@ -12,7 +12,7 @@ use tonic::Code;
 use super::{Action, Plan, duration, lasting, reason, request_id, ticket};
 use crate::api::{Api, CONFIRMED, Problem, STALE, rpc};
 use crate::command::CommandLine;
-use crate::pages::{ServiceData, count_services, service_link};
+use crate::pages::{ServiceData, count_services, held_by_pause, pauses, service_link};
 use crate::query::Query;
 use crate::view::{Cell, Field, Grid, Part, Shade};
 use crate::visit::Visit;
@@ -54,7 +54,8 @@ async fn plan_pin(visit: &Visit<'_>, lasting: &Field) -> Result<Plan, Problem> {
         lasting_ms,
         ..<_>::default()
     };
-    Ok(Plan::of(preview, rpc!(api, overrides.set_override(request))))
+    Ok(Plan::of(preview, rpc!(api, overrides.set_override(request)))
+        .based_on(format!("unhealthy: {is_dead}")))
 }
 
 /// Returns the answers that an override would change.
@@ -133,7 +134,8 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
             format!("Resume automatic failover of {kind} {name}"),
             "Failovers that the pause held back happen immediately.",
         );
-        let action = Action::new(title, effect, back, Ok(Plan::of(preview, in_all(calls, missed))));
+        let plan = plan_resume(visit, &apis, Plan::of(preview, in_all(calls, missed))).await;
+        let action = Action::new(title, effect, back, Ok(plan));
         return action.asking(command("resume").option("region", region), vec![reason(form)]);
     }
     let mut fields = vec![lasting(form, "30m"), reason(form).required(), ticket(form)];
@@ -159,6 +161,35 @@ pub(super) async fn pause(visit: &Visit<'_>, resumes: bool) -> Action {
         Action::new(format!("Pause automatic failover of {kind} {name}"), effect, back, plan);
     let typed = if service.is_empty() { name.to_owned() } else { String::new() };
     Action { typed, ..action.asking(command("pause"), fields) }
+}
+
+/// Adds the pauses that a resume ends, and the services whose traffic may then move.
+async fn plan_resume(visit: &Visit<'_>, apis: &[Api], mut plan: Plan) -> Plan {
+    let (service, region) = (visit.query.get("service"), visit.query.get("region"));
+    let wanted = if service.is_empty() { ("region", region) } else { ("service", service) };
+    let list = || pb::ListOverridesRequest { consistency: CONFIRMED, service: service.to_owned() };
+    let calls: Vec<_> =
+        apis.iter().map(|api| rpc!(api, overrides.list_overrides(list()))).collect();
+    let mut ended = Vec::new();
+    for response in join_all(calls).await {
+        match response {
+            Ok(listed) => {
+                let own = pauses(&listed).into_iter().filter(|one| one.field == wanted);
+                ended.extend(own.map(|one| one.pause.clone()));
+            }
+            Err(problem) => plan.preview.push(Part::Problem(problem)),
+        }
+    }
+    let mut texts: Vec<String> = ended
+        .iter()
+        .map(|it| {
+            format!("It ends the pause by {}: {}", it.actor, with_ticket(&it.reason, &it.ticket))
+        })
+        .collect();
+    texts.dedup();
+    plan.preview.extend(texts.into_iter().map(Part::Text));
+    plan.preview.extend(held_by_pause(visit, service, region).await);
+    plan.based_on(format!("{ended:?}"))
 }
 
 type Call = BoxFuture<'static, Result<(), Problem>>;

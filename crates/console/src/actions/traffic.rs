@@ -123,6 +123,7 @@ async fn plan(data: ServiceData, change: Change, form: &Query) -> Result<Plan, P
         ticket: form.get("ticket").to_owned(),
         override_rules: Vec::new(),
     };
+    let basis = basis(&change);
     let ServiceData { api, now, .. } = data;
     let calls = Calls { api, service: now.spec.id.clone(), at_ms: now.at_ms, form: form.clone() };
     let send = async move {
@@ -131,7 +132,16 @@ async fn plan(data: ServiceData, change: Change, form: &Query) -> Result<Plan, P
             Err(incomplete) => Err(explain(incomplete, &change.steps)),
         }
     };
-    Ok(Plan { preview, send: send.boxed() })
+    Ok(Plan { preview, basis, send: send.boxed() })
+}
+
+/// Returns the goal and the steps, without the duration that the user enters below the preview.
+fn basis(change: &Change) -> String {
+    let steps = change.steps.iter().map(|step| match step {
+        Step::Drain(scope, _) => format!("drain {scope}"),
+        step => step.to_string(),
+    });
+    format!("{}: {:?}", change.action, steps.collect::<Vec<_>>())
 }
 
 /// Adds to an error what was done before it, and whether steps remain after an approval.
@@ -237,6 +247,20 @@ pub(super) fn approve(visit: &Visit<'_>) -> Action {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn another_step_needs_a_new_preview_but_another_duration_does_not() {
+        let of = |steps: Vec<Step>| {
+            basis(&Change { goal: Goal::Undrain(None), action: String::new(), steps })
+        };
+        let clear = |id: u64| Step::Clear(pb::Override { id, ..<_>::default() });
+        let drain = |seconds: u64| {
+            Step::Drain("pool/eu".parse().expect("a scope"), Duration::from_secs(seconds))
+        };
+        assert_ne!(of(Vec::new()), of(vec![clear(7)]));
+        assert_ne!(of(vec![clear(7)]), of(vec![clear(8)]));
+        assert_eq!(of(vec![drain(60)]), of(vec![drain(90)]));
+    }
 
     #[test]
     fn a_held_change_names_what_is_done_and_that_steps_remain() {

@@ -39,17 +39,10 @@ pub(super) fn panel(
         grid.push(cells).push(Link::change("Clear", "clear", &fields).about(&what));
     }
     for (group, response) in &all.parts {
-        let parts = response.pauses.iter().map(|one| (one.part.as_ref(), one.pause.as_ref()));
-        for (part, pause) in [(None, response.pause.as_ref())].into_iter().chain(parts) {
-            let field = match part.and_then(|part| part.part.as_ref()) {
-                Some(Paused::Region(name)) => ("region", name.as_str()),
-                Some(Paused::Service(id)) => ("service", id.as_str()),
-                None => ("region", ""),
-            };
-            let Some(pause) = pause.filter(|_| only.is_none_or(|spec| covers(field, spec))) else {
+        for PauseInForce { field, what, pause } in pauses(response) {
+            if only.is_some_and(|spec| !covers(field, spec)) {
                 continue;
-            };
-            let what = humanize::paused_part(part);
+            }
             let cells = [
                 Cell::new(format!("pause of {what}")),
                 Cell::default(),
@@ -65,10 +58,58 @@ pub(super) fn panel(
     shortened(Panel::new("Overrides and pauses").command(&command).problems(&all.problems), grid)
 }
 
+/// A pause of the cluster, a region or a service.
+#[derive(Debug)]
+pub(crate) struct PauseInForce<'a> {
+    /// The field that names it in a link.
+    pub field: (&'static str, &'a str),
+    pub what: String,
+    pub pause: &'a pb::Pause,
+}
+
+pub(crate) fn pauses(response: &pb::ListOverridesResponse) -> Vec<PauseInForce<'_>> {
+    let parts = response.pauses.iter().map(|one| (one.part.as_ref(), one.pause.as_ref()));
+    let mut all = Vec::new();
+    for (part, pause) in [(None, response.pause.as_ref())].into_iter().chain(parts) {
+        let field = match part.and_then(|part| part.part.as_ref()) {
+            Some(Paused::Region(name)) => ("region", name.as_str()),
+            Some(Paused::Service(id)) => ("service", id.as_str()),
+            None => ("region", ""),
+        };
+        let what = humanize::paused_part(part);
+        all.extend(pause.map(|pause| PauseInForce { field, what, pause }));
+    }
+    all
+}
+
+/// Returns a button for each pause that covers a service.
+pub(super) fn resume_links(response: &pb::ListOverridesResponse, spec: &pb::Service) -> Vec<Link> {
+    let own = pauses(response).into_iter().filter(|one| covers(one.field, spec));
+    own.map(|one| Link::change(format!("Resume {}", one.what), "resume", &[one.field])).collect()
+}
+
 fn covers(paused: (&str, &str), spec: &pb::Service) -> bool {
     match paused {
         (_, "") => true,
         ("service", id) => id == spec.id,
         (_, region) => spec.pools.iter().any(|pool| pool.region.as_deref() == Some(region)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_service_offers_to_resume_only_the_pauses_that_cover_it() {
+        let of = |id: &str| pb::PartPause {
+            part: Some(pb::PausedPart { part: Some(Paused::Service(id.to_owned())) }),
+            pause: Some(pb::Pause::default()),
+        };
+        let (pause, pauses) = (Some(pb::Pause::default()), vec![of("shop"), of("blog")]);
+        let response = pb::ListOverridesResponse { pause, pauses, ..<_>::default() };
+        let spec = pb::Service { id: "shop".to_owned(), ..<_>::default() };
+        let links: Vec<_> = resume_links(&response, &spec).into_iter().map(|it| it.href).collect();
+        assert_eq!(links, ["change?do=resume", "change?do=resume&service=shop"]);
     }
 }

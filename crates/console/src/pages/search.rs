@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_present::humanize;
 use holdfast_present::search::{Entry, MOST_IDS, Search};
 use holdfast_wire::pb::v1 as pb;
 use tonic::Code;
 
 use crate::api::{Api, Problem, STALE, rpc};
+use crate::view::Part;
 use crate::visit::Visit;
 
 /// Most results that an agent returns at once. With several groups, pages reach no further.
@@ -88,6 +90,29 @@ pub(super) async fn find(
 pub(crate) async fn count_services(visit: &Visit<'_>, matcher: Option<String>) -> usize {
     let request = pb::SearchServicesRequest { matchers: Vec::from_iter(matcher), ..<_>::default() };
     total(find(visit, request, (0, 1)).await.counts)
+}
+
+/// Returns the services whose traffic a pause keeps from moving: one, those of a region, or all.
+pub(crate) async fn held_by_pause(visit: &Visit<'_>, service: &str, region: &str) -> Vec<Part> {
+    let request = pb::SearchServicesRequest {
+        // The text matches the notes of a service, which name what blocks it.
+        text: humanize::block(pb::BlockReason::Paused as i32).to_string(),
+        ids: Vec::from_iter((!service.is_empty()).then(|| service.to_owned())),
+        matchers: Vec::from_iter((!region.is_empty()).then(|| format!("region={region}"))),
+        ..<_>::default()
+    };
+    let found = find(visit, request, (0, DEEPEST)).await;
+    let lines = found.services.iter().filter_map(|(_, one)| one.line.as_ref());
+    let held = lines.filter(|line| line.blocked() == pb::BlockReason::Paused);
+    let held: Vec<&str> = held.map(|line| line.id.as_str()).collect();
+    let mut parts: Vec<Part> = found.problems.iter().cloned().map(Part::Problem).collect();
+    if !held.is_empty() {
+        let names = humanize::first(&held, 10);
+        parts.push(Part::warning(format!("Traffic may move at once for {names}.")));
+    } else if parts.is_empty() {
+        parts.push(Part::text("No failover is waiting for the pause to end."));
+    }
+    parts
 }
 
 fn add(sum: &mut pb::StateCounts, more: Option<pb::StateCounts>) {

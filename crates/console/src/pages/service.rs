@@ -163,7 +163,7 @@ fn tools(visit: &Visit<'_>, data: &ServiceData) -> Vec<Link> {
     let matchers = format!("namespace={}; service={}", parsed.namespace(), parsed.name());
     let name = id.replace('/', "-");
     let silence = [("match", matchers.as_str()), ("name", &name), ("service", id)];
-    let mut tools = Vec::new();
+    let mut tools = overrides::resume_links(&data.overrides, &data.spec);
     if data.now.paused_until_ms.is_none() {
         tools.push(Link::change("Pause", "pause", &[("service", id)]));
     }

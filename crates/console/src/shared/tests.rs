@@ -133,11 +133,15 @@ async fn a_dashboards_link_leads_to_its_page() {
 
 #[tokio::test]
 async fn a_form_without_a_session_returns_to_its_page_with_its_fields() {
-    let long = format!("do=note&id=7&text={}", "x".repeat(MAX_TARGET));
+    let long = format!("do=note&id=7&request=1&text={}", "x".repeat(MAX_TARGET));
     for (line, form, expected) in [
-        ("POST /change", "do=drain&reason=a%0Ab&request=1", "do=drain&reason=a%0Ab&unsent=1"),
+        (
+            "POST /change",
+            "do=drain&reason=a%0Ab&request=1",
+            "do=drain&reason=a%0Ab&request=1&unsent=1",
+        ),
         ("POST /change?do=ack&alert=a%2Fb", "", "alert=a%2Fb&do=ack&unsent=1"),
-        ("POST /change", long.as_str(), "do=note&id=7&unsent=1"),
+        ("POST /change", long.as_str(), "do=note&id=7&request=1&unsent=1"),
     ] {
         let expected = format!("0; url={ORIGIN}/change?{expected}");
         assert_eq!(header(&console(), line, form, "refresh").await, (401, expected));
