@@ -15,7 +15,7 @@ const MOST_NAMED: usize = 8;
 
 pub(super) async fn outage(visit: &Visit<'_>) -> Shown {
     let request = pb::SearchServicesRequest { affected: true, ..<_>::default() };
-    let (found, (slos, _)) =
+    let (found, (slos, unread)) =
         tokio::join!(search::find(visit, request, (0, search::DEEPEST)), slos::all(visit));
     let hits = found.services.iter().filter_map(|(_, one)| {
         let line = one.line.as_ref()?;
@@ -63,7 +63,7 @@ pub(super) async fn outage(visit: &Visit<'_>) -> Shown {
     let panel = panel.and((total > 0).then(|| Part::Hint(method.to_owned())));
     let screen =
         Screen { lead: services::counted(found.counts), ..Screen::new("Impact", "Impact") };
-    Ok(screen.with([panel.or("No service is affected.")]))
+    Ok(screen.with([slos::unread(&unread), panel.or("No service is affected.")]))
 }
 
 pub(super) async fn dependents(visit: &Visit<'_>) -> Shown {

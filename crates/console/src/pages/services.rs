@@ -1,7 +1,8 @@
 //! The list of services. Agents filter, sort and count them, so a page has the same size in any cluster.
 
+use holdfast_present::events::sentence;
 use holdfast_present::impact::Burns;
-use holdfast_present::{figures, service};
+use holdfast_present::{figures, humanize, service};
 use holdfast_wire::pb::v1 as pb;
 
 use super::search::{self, DEEPEST, Found};
@@ -55,14 +56,18 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
         "budget" => pb::ServiceOrder::Given,
         _ => pb::ServiceOrder::Unspecified,
     });
-    let slos = slos::all(visit).await.0;
+    let (slos, unread) = slos::all(visit).await;
     if order == "budget" {
         request.first = slos.iter().take(DEEPEST).map(|slo| slo.service.clone()).collect();
     }
-    let panel = Panel::new("Status").command(&command(&request.matchers));
+    // The command has no equivalent of these two filters.
+    let has_command = text.is_empty() && state.is_empty();
+    let line = if has_command { command(&request.matchers) } else { CommandLine::default() };
+    let panel = Panel::new("Status").command(&line);
     let panel = panel.with(Part::Form(Form::filter("services", "Filter", fields)));
     let (panel, found) = listed(visit, panel, request, &Burns::of(&slos)).await;
-    Ok(Screen { lead: counted(found.counts), ..Screen::new("Services", "Services") }.with([panel]))
+    Ok(Screen { lead: counted(found.counts), ..Screen::new("Services", "Services") }
+        .with([slos::unread(&unread), panel]))
 }
 
 pub(super) fn command(matchers: &[String]) -> CommandLine {
@@ -139,13 +144,32 @@ pub(super) fn grid(
             Cell::maybe(details.tier),
             Cell::new(&details.owner).link(teams::link_to(&details.owner)),
             Cell::new(group),
-            Cell::new(service::notes(line, visit.now_ms)),
+            Cell::new(notes(line, visit.now_ms)),
         ]);
     }
     grid
 }
 
+/// Returns the notes of a service, with a sentence in place of a guardrail's identifier.
+pub(super) fn notes(line: &pb::ServiceLine, now_ms: u64) -> String {
+    let terse = format!("blocked by {}", humanize::block(line.blocked));
+    let plain = format!("traffic stays because {}", sentence::brake(line.blocked()));
+    service::notes(line, now_ms).replacen(&terse, &plain, 1)
+}
+
 /// Returns a service's DNS name; empty for the placeholder of an external service that has none.
 pub(super) fn shown_name(name: &str) -> &str {
     if holdfast_types::spec::ServiceDns::is_placeholder_text(name) { "" } else { name }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn notes_explain_a_guardrail_in_words() {
+        let line = pb::ServiceLine { blocked: pb::BlockReason::HoldDown as i32, ..<_>::default() };
+        let notes = notes(&line, 0);
+        assert!(notes.contains("traffic stays because what recovered"), "{notes}");
+    }
 }

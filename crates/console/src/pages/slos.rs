@@ -66,6 +66,13 @@ pub(super) async fn all(visit: &Visit<'_>) -> (Vec<pb::SloSummary>, Vec<Problem>
     (slos, all.problems)
 }
 
+/// Returns the panel that says why a page lacks error budgets. It is not shown if none is missing.
+pub(super) fn unread(problems: &[Problem]) -> Panel {
+    let effect = "Budgets, burn rates and any order that depends on them are incomplete.";
+    let effect = (!problems.is_empty()).then(|| Part::text(effect));
+    Panel::new("SLOs could not be read").problems(problems).and(effect)
+}
+
 pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let (slos, problems) = all(visit).await;
     let panel =

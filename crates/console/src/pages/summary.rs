@@ -9,7 +9,7 @@ use holdfast_present::{humanize, service};
 use holdfast_wire::pb::v1 as pb;
 
 use super::ServiceData;
-use super::services::shown_name;
+use super::services::{notes, shown_name};
 use crate::view::{Cell, Link, PoolCard, Shade, Style, Summary, time};
 
 /// Most failures, overrides and pools that it names; the panels below have all.
@@ -138,7 +138,7 @@ fn interventions(data: &ServiceData) -> Vec<String> {
         served_down: 0,
         ..data.now.line.clone()
     };
-    all.extend(Some(service::notes(&rest, data.now.at_ms)).filter(|notes| notes != "-"));
+    all.extend(Some(notes(&rest, data.now.at_ms)).filter(|notes| notes != "-"));
     all
 }
 

@@ -45,7 +45,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Shown {
     let request =
         pb::SearchServicesRequest { matchers: vec![matcher.to_string()], ..<_>::default() };
     let owned = [("owner", name)];
-    let (alerts, open, (slos, _)) = tokio::join!(
+    let (alerts, open, (slos, unread)) = tokio::join!(
         alerts::list(visit, &owned, false),
         incidents::list(visit, false),
         slos::all(visit)
@@ -64,7 +64,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Shown {
     let screen = Screen {
         lead: services::counted(found.counts),
         actions: visit.shared.grafana.iter().map(|grafana| grafana.team(name)).collect(),
-        ..Screen::new("Teams", format!("Team {name}"))
+        ..Screen::new("Teams", format!("Team {name}")).with([slos::unread(&unread)])
     };
     let news =
         [alerts::panel(visit, &alerts, &owned), incidents::open_panel(visit, &open, &is_own)];

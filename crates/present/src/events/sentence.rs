@@ -27,7 +27,7 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
         Event::SelectionChanged(e) => moved(service, e),
         Event::MoveBlocked(e) => {
             let (wanted, why) = (answer(e.wanted.as_ref()), brake(e.reason()));
-            format!("{service} does not fail over to {wanted}, because {why}")
+            format!("{service} does not move to {wanted}, because {why}")
         }
         Event::MoveWithheld(e) => {
             let wanted = answer(e.wanted.as_ref());
@@ -102,7 +102,7 @@ fn paused(what: &str, pause: &pb::Pause) -> String {
 fn moved(service: &str, e: &pb::SelectionChanged) -> String {
     let why = match e.cause() {
         pb::Cause::Declared => "its configuration changed",
-        pb::Cause::Ordered => "an override or a maintenance window started or ended",
+        pb::Cause::Ordered => "of a manual move, an override or a maintenance window",
         pb::Cause::Failed => "the endpoints it was serving are down",
         pb::Cause::Recovered => "endpoints recovered",
         pb::Cause::Judged => "a new endpoint came up for the first time",
@@ -211,7 +211,7 @@ mod tests {
             ),
             (
                 Event::MoveBlocked(pb::MoveBlocked { reason, wanted: after }),
-                "shop does not fail over to us (e2), because what recovered has not been up for \
+                "shop does not move to us (e2), because what recovered has not been up for \
                  long enough",
             ),
             (
