@@ -96,7 +96,7 @@ pub(crate) async fn count_services(visit: &Visit<'_>, matcher: Option<String>) -
 pub(crate) async fn held_by_pause(visit: &Visit<'_>, service: &str, region: &str) -> Vec<Part> {
     let request = pb::SearchServicesRequest {
         // The text matches the notes of a service, which name what blocks it.
-        text: humanize::block(pb::BlockReason::Paused as i32).to_string(),
+        text: humanize::block(pb::BlockReason::Paused as i32),
         ids: Vec::from_iter((!service.is_empty()).then(|| service.to_owned())),
         matchers: Vec::from_iter((!region.is_empty()).then(|| format!("region={region}"))),
         ..<_>::default()
