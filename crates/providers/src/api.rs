@@ -69,11 +69,9 @@ pub struct Failure {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {
-    /// The provider does not accept these changes; it may accept others.
-    Rejected,
     /// The provider wants no request for at least this long.
     Throttled(Duration),
-    /// Anything else. A write may have been applied, or may still be.
+    /// Anything else. A write may have been applied or may still be, and one name may be the cause.
     Failed,
 }
 

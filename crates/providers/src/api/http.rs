@@ -75,15 +75,15 @@ pub(super) fn failure(
     secrets: &[Secret],
 ) -> Failure {
     let status = answer.status;
-    let (kind, next) = match status {
-        _ if is_throttled || status == 429 => (
-            FailureKind::Throttled(answer.pause),
-            "if this lasts, check what else uses the account's rate limit",
-        ),
-        401 | 403 => (FailureKind::Rejected, "check the credentials and their permissions"),
-        404 => (FailureKind::Rejected, "check `zone_id` and `url`"),
-        400 | 409 | 413 | 422 => (FailureKind::Rejected, "if this lasts, check the zone's records"),
-        _ => (FailureKind::Failed, "if this lasts, check the provider's status and `url`"),
+    let is_throttled = is_throttled || status == 429;
+    let kind =
+        if is_throttled { FailureKind::Throttled(answer.pause) } else { FailureKind::Failed };
+    let next = match status {
+        _ if is_throttled => "if this lasts, check what else uses the account's rate limit",
+        401 | 403 => "check the credentials and their permissions",
+        404 => "check `zone_id` and `url`",
+        400 | 409 | 413 | 422 => "if this lasts, check the zone's records",
+        _ => "if this lasts, check the provider's status and `url`",
     };
     let said = format!("{status} {}", Secret::all_hidden_in(secrets, message));
     Failure { kind, why: format!("it responded {}; {next}", said.trim_end_matches([' ', '.'])) }

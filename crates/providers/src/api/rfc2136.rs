@@ -21,7 +21,7 @@ use holdfast_types::seam::Clock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{Connections, Cursor, Failure, FailureKind, Limits, MOST_RECORDS, Page, Provider};
+use super::{Connections, Cursor, Failure, Limits, MOST_RECORDS, Page, Provider};
 use crate::records::{Change, Kind, Record};
 
 const CHECK_KEY: &str = "check `zone`, `key_name`, `algorithm` and `secret`";
@@ -74,7 +74,7 @@ impl Rfc2136 {
 
     async fn send(&self, mut message: Message, kind: RecordType) -> Result<Exchange, Failure> {
         message.add_query(Query::query(self.zone.clone(), kind));
-        let too_large = || rejected("the update does not fit into a DNS message".into());
+        let too_large = || Failure::failed("the update does not fit into a DNS message");
         let mut bytes = message.to_vec().map_err(|_| too_large())?;
         let is_truncated = bytes[2] & 0b10 != 0;
         let response = self.key.sign(&mut bytes, self.seconds());
@@ -131,20 +131,30 @@ impl Rfc2136 {
             .map_err(|why| Failure::failed(format!("{why} (response: {code}); {CHECK_KEY}")))?;
         match code {
             ResponseCode::NoError => Ok(message),
-            ResponseCode::NXRRSet | ResponseCode::YXRRSet => {
-                Err(rejected("the records have changed since they were read".into()))
-            }
-            ResponseCode::ServFail => Err(Failure::failed("it responded SERVFAIL; see its log")),
-            _ => Err(rejected(format!(
-                "it responded {code}; let the key transfer the zone, and update A, AAAA, CNAME and \
-                 TXT records in it"
-            ))),
+            _ => Err(Failure::failed(explain(code))),
         }
     }
 }
 
-fn rejected(why: String) -> Failure {
-    Failure { kind: FailureKind::Rejected, why }
+/// Returns the cause and the next step for an error code in a correctly signed response.
+fn explain(code: ResponseCode) -> String {
+    let next = match code {
+        ResponseCode::NXRRSet | ResponseCode::YXRRSet => {
+            return "the records have changed since they were read".into();
+        }
+        ResponseCode::ServFail => {
+            "see its log; the zone may not be loaded, or a name may have too many records"
+        }
+        ResponseCode::NotAuth | ResponseCode::NotZone => {
+            "check that `zone` is the apex of a zone on `server`, and that the key may use it"
+        }
+        ResponseCode::Refused => {
+            "see its log; it may forbid the name (BIND's check-names forbids underscores), or the \
+             key may lack permission to transfer the zone and update A, AAAA, CNAME and TXT records"
+        }
+        _ => "see its log",
+    };
+    format!("it responded {code}; {next}")
 }
 
 fn broken(error: &std::io::Error) -> Failure {
@@ -200,7 +210,7 @@ fn encode(changes: &[Change]) -> Result<Message, Failure> {
     for change in changes {
         add(&mut update, change)
             .and_then(|()| exclude_rivals(&mut update, change, changes))
-            .ok_or_else(|| rejected(format!("cannot encode: {change}")))?;
+            .ok_or_else(|| Failure::failed(format!("cannot encode: {change}")))?;
     }
     Ok(update)
 }
@@ -299,6 +309,12 @@ mod tests {
         let absent = update.answers.iter().filter(|it| it.dns_class == DNSClass::NONE);
         let absent: Vec<_> = absent.map(|it| it.record_type().to_string()).collect();
         assert_eq!(absent, ["CNAME", "AAAA", "TXT", "MX", "NS", "SRV", "CAA", "HTTPS"]);
+    }
+
+    #[test]
+    fn a_missing_zone_and_a_forbidden_name_get_their_own_advice() {
+        assert!(explain(ResponseCode::NotAuth).contains("`zone` is the apex"));
+        assert!(explain(ResponseCode::Refused).contains("forbid the name"));
     }
 
     #[test]

@@ -7,6 +7,9 @@
 //! A write that may still be on its way, such as a former leader's or one that timed out, would
 //! succeed as long as the fence is unchanged. So the fence is advanced after each such event, even
 //! if every name is in sync.
+//!
+//! No error code shows reliably whether a name or the provider is at fault. So every failed batch is
+//! halved, and a write of the fence alone tells the two apart.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -67,9 +70,9 @@ struct Entry {
     plan: Plan,
     /// Since when it has been behind.
     since: Instant,
-    /// Most names in its next batch. Rejections halve it, until the culprit is alone.
+    /// Most names in its next batch. Failures halve it, until the culprit is alone.
     company: usize,
-    /// Rejections of batches that had only this name.
+    /// Failures of batches that had only this name.
     rejections: Option<Trouble>,
 }
 
@@ -102,7 +105,7 @@ pub(super) struct Schedule<'a> {
     /// `true` if `zone` is too doubtful for a write.
     must_read: bool,
     must_fence: bool,
-    /// `true` if the next write is the fence alone, to learn whether it caused a rejection.
+    /// `true` if the next write is the fence alone, to learn whether any write can succeed.
     must_test_fence: bool,
     /// The earliest time of the next request.
     request_at: Instant,
@@ -283,15 +286,21 @@ impl<'a> Schedule<'a> {
         self.request_at = now + self.limits.gap;
         let Err(Failure { kind, why }) = result else { return self.accepted(batch, now) };
         (self.must_fence, self.scan) = (true, None);
-        match kind {
-            FailureKind::Throttled(pause) => self.request_at = self.request_at.max(now + pause),
-            FailureKind::Rejected if self.is_retry(&batch) => self.must_test_fence = true,
-            FailureKind::Rejected | FailureKind::Failed => self.must_read = true,
-        }
-        if kind != FailureKind::Rejected || batch.names.is_empty() {
+        if let FailureKind::Throttled(pause) = kind {
+            self.request_at = self.request_at.max(now + pause);
             return self.write_failed(why, now);
         }
-        tracing::warn!(zone = %self.spec.zone, why, "a DNS provider rejected a batch");
+        // If the failed write was applied after all, the fence alone fails too, which forces a read.
+        if self.is_retry(&batch) {
+            self.must_test_fence = true;
+        } else {
+            self.must_read = true;
+        }
+        if batch.names.is_empty() {
+            self.rejoin_batches();
+            return self.write_failed(why, now);
+        }
+        tracing::warn!(zone = %self.spec.zone, why, "a batch failed at a DNS provider");
         for name in &batch.names {
             let Some(entry) = self.entries.get_mut(name) else { continue };
             // The first rejection may only mean that the zone had changed since it was read.
@@ -302,7 +311,16 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    /// Returns `true` if the zone has already been read because these names were rejected.
+    /// Undoes the halving, except for names that have failed before and after an accepted fence.
+    fn rejoin_batches(&mut self) {
+        for entry in self.entries.values_mut() {
+            if entry.rejections.as_ref().is_none_or(|trouble| trouble.count == 1) {
+                (entry.company, entry.rejections) = (usize::MAX, None);
+            }
+        }
+    }
+
+    /// Returns `true` if the zone has already been read because these names failed.
     fn is_retry(&self, batch: &Batch) -> bool {
         let entry = batch.names.first().and_then(|name| self.entries.get(name));
         entry.is_some_and(|entry| entry.company != usize::MAX)
@@ -379,7 +397,7 @@ impl<'a> Schedule<'a> {
         }
         self.scanned = Some((scan.started_at, now));
         self.scan_at = now + self.spec.scan_interval();
-        (self.must_read, self.must_test_fence, self.reads) = (false, false, None);
+        (self.must_read, self.reads) = (false, None);
         for name in self.desired.names.clone().keys() {
             let was_behind = self.is_behind(name);
             self.plan(name);

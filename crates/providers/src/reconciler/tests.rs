@@ -393,6 +393,35 @@ async fn a_throttled_provider_is_left_alone_alerts_and_gets_only_the_newest_deci
     assert_eq!((address(&memory, "shop").as_str(), leader.status().behind_since), (US, None));
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_name_whose_writes_time_out_is_isolated_and_reported() {
+    let memory = Memory::default();
+    let leader = Leader::settled(&memory, &json!({}), &["big", "shop"]).await;
+    memory.lock().hanging = Some(name("big"));
+    leader.decide("big", US);
+    for value in [US, EU, US] {
+        leader.decide("shop", value);
+        pass(60).await;
+        assert_eq!(address(&memory, "shop"), value);
+    }
+    assert!(leader.note("big").1.starts_with("it did not respond"));
+    assert_eq!(leader.status().problem, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_of_all_writes_blames_no_name_and_splits_no_batch() {
+    let memory = Memory::default();
+    let labels = ["a", "b", "c", "d"];
+    let leader = Leader::settled(&memory, &json!({}), &labels).await;
+    memory.lock().write_faults.extend([Fault::Never; 8]);
+    labels.iter().for_each(|label| leader.decide(label, US));
+    pass(50).await;
+    assert!(leader.status().problem.is_some());
+    assert_eq!(leader.note("a"), (NameState::Pending, String::new()));
+    pass(200).await;
+    assert_eq!(memory.lock().applied.last().map(Vec::len), Some(1 + labels.len()));
+}
+
 #[derive(Debug, Clone)]
 enum Event {
     Decide(usize, u8),

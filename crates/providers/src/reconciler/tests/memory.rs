@@ -40,6 +40,8 @@ pub(super) struct State {
     pub(super) read_time: Duration,
     /// A name whose changes are rejected.
     pub(super) forbidden: Option<DnsName>,
+    /// A name whose changes get no response.
+    pub(super) hanging: Option<DnsName>,
     pub(super) requests: Vec<Instant>,
     pub(super) applied: Vec<Vec<Change>>,
 }
@@ -73,7 +75,7 @@ impl State {
         let is_gone = |id: &&String| self.records.iter().all(|record| record.handle != **id);
         let is_identical = self.records.iter().any(|record| record.value == *value);
         if is_forbidden || is_identical || old.iter().any(is_gone) {
-            return Err(Failure { kind: FailureKind::Rejected, why: "rejected".into() });
+            return Err(Failure::failed("rejected"));
         }
         *id = self.applied.len().to_string();
         self.records.retain(|record| !old.contains(&&record.handle));
@@ -139,6 +141,10 @@ impl Provider for Memory {
 
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
         let fault = self.next_fault(|state| &mut state.write_faults)?;
+        let hanging = self.lock().hanging.clone();
+        if changes.iter().any(|it| Some(&it.name) == hanging.as_ref()) {
+            return std::future::pending().await;
+        }
         if let Fault::Late(seconds) | Fault::Twice(seconds) = fault {
             self.apply_after(seconds, changes);
         }
