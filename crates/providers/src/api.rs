@@ -49,6 +49,8 @@ pub struct Limits {
     pub(crate) records: usize,
     /// `true` if pages start at an offset, so that a deletion makes a listing skip a record.
     pub(crate) pages_by_offset: bool,
+    /// `true` if a write can require that a set is absent, so that a new name needs no scan.
+    pub(crate) checks_absence: bool,
 }
 
 /// A part of a zone.

@@ -67,6 +67,15 @@ impl Plan {
         Self { state, note: note.clone(), changes, claims }
     }
 
+    /// Returns the conditions that make a claim fail if the name is no longer as free as in `zone`.
+    pub(crate) fn conditions(&self, apex: &DnsName, zone: &Zone, name: &DnsName) -> Vec<Change> {
+        let is_written = |kind: Kind| self.changes.iter().any(|change| change.kind == kind);
+        let absent = Kind::MANAGED.into_iter().filter(|kind| zone.get(name, *kind).is_none());
+        let sets = absent.filter(|kind| !is_written(*kind)).map(|kind| (name.clone(), kind));
+        let condition = |(name, kind)| Change { name, kind, before: None, after: None };
+        sets.chain(cuts(apex, name)).map(condition).collect()
+    }
+
     /// Describes an owned name that has no target.
     pub(crate) fn orphaned(name: &DnsName) -> Self {
         let why = format!(
@@ -80,6 +89,15 @@ impl Plan {
     fn idle(state: NameState, note: String) -> Self {
         Self { state, note, changes: Vec::new(), claims: false }
     }
+}
+
+/// Returns the sets that would keep a server from answering with the records at a name.
+fn cuts(apex: &DnsName, name: &DnsName) -> impl Iterator<Item = (DnsName, Kind)> {
+    let ancestors = std::iter::successors(Some(name.clone()), DnsName::parent);
+    ancestors.take_while(move |one| one.is_within(apex)).flat_map(move |one| {
+        let delegation = (one != *apex).then(|| (one.clone(), Kind::Ns));
+        delegation.into_iter().chain((one != *name).then_some((one, Kind::Dname)))
+    })
 }
 
 /// Returns why the records that are in the zone forbid writing a name, with the next step.
@@ -96,12 +114,13 @@ fn conflict(
              record _holdfast.{name}, and add the name to `adopt`"
         ));
     }
-    let ancestors = std::iter::successors(Some(name.clone()), DnsName::parent);
-    let mut below_apex = ancestors.take_while(|one| *one != provider.zone);
-    if let Some(cut) = below_apex.find(|one| zone.get(one, Kind::Ns).is_some()) {
-        return Some(format!(
-            "{cut} is delegated to other name servers; create a DnsProvider for that zone"
-        ));
+    let mut cuts = cuts(&provider.zone, name);
+    if let Some((cut, kind)) = cuts.find(|(one, kind)| zone.get(one, *kind).is_some()) {
+        return Some(if kind == Kind::Ns {
+            format!("{cut} is delegated to other name servers; create a DnsProvider for that zone")
+        } else {
+            format!("{cut} has a DNAME, which hides all names below it; choose another name")
+        });
     }
     let existing = Kind::MANAGED.into_iter().filter_map(|kind| Some((kind, zone.get(name, kind)?)));
     if let Some(feature) = existing.clone().find_map(|(_, set)| set.feature) {

@@ -14,6 +14,7 @@ pub(crate) enum Kind {
     Cname,
     Txt,
     Ns,
+    Dname,
     Other,
 }
 
@@ -28,12 +29,13 @@ impl Kind {
             Self::Cname => "CNAME",
             Self::Txt => "TXT",
             Self::Ns => "NS",
+            Self::Dname => "DNAME",
             Self::Other => "other",
         }
     }
 
     pub(crate) fn named(label: &str) -> Self {
-        let mut known = Self::MANAGED.into_iter().chain([Self::Txt, Self::Ns]);
+        let mut known = Self::MANAGED.into_iter().chain([Self::Txt, Self::Ns, Self::Dname]);
         known.find(|kind| kind.label() == label).unwrap_or(Self::Other)
     }
 
@@ -45,7 +47,7 @@ impl Kind {
             }
             Self::Cname => value.trim_end_matches('.').to_ascii_lowercase(),
             Self::Txt => value.trim_matches('"').into(),
-            Self::Ns | Self::Other => String::new(),
+            Self::Ns | Self::Dname | Self::Other => String::new(),
         }
     }
 
@@ -113,6 +115,11 @@ pub struct Change {
 }
 
 impl Change {
+    /// Returns `true` if it changes nothing, and only requires that the set is absent.
+    pub(crate) fn is_condition(&self) -> bool {
+        self.before.is_none() && self.after.is_none()
+    }
+
     /// Returns the number of records that a request for this change has at most.
     pub(crate) fn size(&self) -> usize {
         self.before.iter().chain(&self.after).map(|set| set.values.len()).sum()

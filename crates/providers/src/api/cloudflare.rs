@@ -124,7 +124,12 @@ impl Batch {
 impl Provider for Cloudflare {
     /// A quarter of the 1,200 requests that an account has in five minutes, and a free plan's batch.
     fn limits(&self) -> Limits {
-        Limits { gap: Duration::from_secs(1), records: 200, pages_by_offset: true }
+        Limits {
+            gap: Duration::from_secs(1),
+            records: 200,
+            pages_by_offset: true,
+            checks_absence: false,
+        }
     }
 
     async fn list(&self, mut cursor: Cursor) -> Result<Page, Failure> {

@@ -169,6 +169,7 @@ fn record_of(record: &rr::Record) -> Option<Record> {
         RData::CNAME(target) => (Kind::Cname, target.0.to_ascii()),
         RData::TXT(text) => (Kind::Txt, text.to_string()),
         RData::NS(_) => (Kind::Ns, String::new()),
+        _ if record.record_type() == RecordType::DNAME => (Kind::Dname, String::new()),
         _ if matches!(record.record_type(), RecordType::RRSIG | RecordType::NSEC) => return None,
         _ => (Kind::Other, String::new()),
     };
@@ -182,7 +183,7 @@ fn data_of(kind: Kind, value: &str) -> Option<RData> {
         Kind::Aaaa => value.parse().ok().map(RData::AAAA),
         Kind::Cname => wire_name(&DnsName::new(value).ok()?).map(|name| RData::CNAME(CNAME(name))),
         Kind::Txt => Some(RData::TXT(TXT::new(vec![value.to_owned()]))),
-        Kind::Ns | Kind::Other => None,
+        Kind::Ns | Kind::Dname | Kind::Other => None,
     }
 }
 
@@ -255,7 +256,12 @@ fn add(update: &mut Message, change: &Change) -> Option<()> {
 impl Provider for Rfc2136 {
     /// As many of the longest records as fit into a message.
     fn limits(&self) -> Limits {
-        Limits { gap: Duration::from_millis(50), records: 100, pages_by_offset: false }
+        Limits {
+            gap: Duration::from_millis(50),
+            records: 100,
+            pages_by_offset: false,
+            checks_absence: true,
+        }
     }
 
     async fn list(&self, _: Cursor) -> Result<Page, Failure> {
@@ -315,6 +321,15 @@ mod tests {
     fn a_missing_zone_and_a_forbidden_name_get_their_own_advice() {
         assert!(explain(ResponseCode::NotAuth).contains("`zone` is the apex"));
         assert!(explain(ResponseCode::Refused).contains("forbid the name"));
+    }
+
+    #[test]
+    fn a_condition_is_a_prerequisite_and_no_update() {
+        let update = encode(&[change("d.test", Kind::Dname, None, None)]).expect("encodable");
+        let required: Vec<_> =
+            update.answers.iter().map(|it| (it.record_type(), it.dns_class)).collect();
+        assert_eq!(required, [(RecordType::DNAME, DNSClass::NONE)]);
+        assert!(update.authorities.is_empty());
     }
 
     #[test]

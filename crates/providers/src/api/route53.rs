@@ -166,7 +166,12 @@ impl Provider for Route53 {
     /// Half of the five requests that an account has each second, and as many of the longest values
     /// as fit into the 32,000 characters of a batch.
     fn limits(&self) -> Limits {
-        Limits { gap: Duration::from_millis(400), records: 120, pages_by_offset: false }
+        Limits {
+            gap: Duration::from_millis(400),
+            records: 120,
+            pages_by_offset: false,
+            checks_absence: false,
+        }
     }
 
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure> {

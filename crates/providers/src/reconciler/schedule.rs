@@ -226,7 +226,8 @@ impl<'a> Schedule<'a> {
 
     /// Not every provider can make a write depend on the absence of records.
     fn may_claim(&self, entry: &Entry, now: Instant) -> bool {
-        self.scanned.is_some_and(|(start, end)| entry.since <= start && now < end + FRESH)
+        self.limits.checks_absence
+            || self.scanned.is_some_and(|(start, end)| entry.since <= start && now < end + FRESH)
     }
 
     fn may_write(&self, now: Instant) -> bool {
@@ -277,6 +278,9 @@ impl<'a> Schedule<'a> {
             }
             batch.names.push(name.clone());
             batch.changes.extend(entry.plan.changes.iter().cloned());
+            if entry.plan.claims && self.limits.checks_absence {
+                batch.changes.extend(entry.plan.conditions(&self.spec.zone, zone, name));
+            }
         }
         Ok(batch)
     }
@@ -338,7 +342,7 @@ impl<'a> Schedule<'a> {
             self.scan_at = now;
         }
         (self.must_test_fence, self.writes) = (false, None);
-        for change in batch.changes {
+        for change in batch.changes.into_iter().filter(|change| !change.is_condition()) {
             if change.name != self.owner.fence {
                 tracing::info!(%change, "a DNS provider accepted a change");
             }

@@ -422,6 +422,31 @@ async fn an_outage_of_all_writes_blames_no_name_and_splits_no_batch() {
     assert_eq!(memory.lock().applied.last().map(Vec::len), Some(1 + labels.len()));
 }
 
+#[tokio::test(start_paused = true)]
+async fn with_prerequisites_a_new_name_takes_one_request_and_no_foreign_name() {
+    let memory = Memory::default();
+    memory.lock().checks_absence = true;
+    let leader = Leader::settled(&memory, &json!({}), &["shop"]).await;
+    let requests = memory.lock().requests.len();
+    leader.decide("new", EU);
+    pass(10).await;
+    assert_eq!(address(&memory, "new"), EU);
+    assert_eq!(memory.lock().requests.len(), requests + 1);
+    // Each record is newer than the last scan.
+    for (at, kind, label, expected) in [
+        ("v6", Kind::Aaaa, "v6", "it has AAAA"),
+        ("child", Kind::Ns, "x.child", "child.example.test is delegated"),
+        ("d", Kind::Dname, "x.d", "d.example.test has a DNAME"),
+    ] {
+        memory.lock().set(&name(at), kind, 300, &["2001:db8::1"]);
+        leader.decide(label, EU);
+        pass(10).await;
+        let (state, note) = leader.note(label);
+        assert!(state == NameState::Conflict && note.starts_with(expected), "{label}: {note}");
+        assert_eq!(address(&memory, label), "");
+    }
+}
+
 #[derive(Debug, Clone)]
 enum Event {
     Decide(usize, u8),

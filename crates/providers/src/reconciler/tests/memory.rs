@@ -42,6 +42,8 @@ pub(super) struct State {
     pub(super) forbidden: Option<DnsName>,
     /// A name whose changes get no response.
     pub(super) hanging: Option<DnsName>,
+    /// `true` if a write fails where it expects no set and finds one, as with RFC 2136.
+    pub(super) checks_absence: bool,
     pub(super) requests: Vec<Instant>,
     pub(super) applied: Vec<Vec<Change>>,
 }
@@ -69,6 +71,9 @@ impl State {
     /// Like Cloudflare, it checks only the id of the fence, and cannot require that none exists.
     fn apply(&mut self, changes: &mut [Change]) -> Result<(), Failure> {
         let is_forbidden = changes.iter().any(|it| Some(&it.name) == self.forbidden.as_ref());
+        let is_taken =
+            |it: &Change| it.before.is_none() && !self.values(&it.name, it.kind).is_empty();
+        let is_forbidden = is_forbidden || self.checks_absence && changes.iter().any(is_taken);
         let (fence, others) = changes.split_first_mut().expect("a fence");
         let old: Vec<&String> = fence.before.iter().flat_map(|it| it.values.values()).collect();
         let (value, id) = fence.after.iter_mut().flat_map(|it| &mut it.values).next().expect("one");
@@ -120,7 +125,8 @@ impl Memory {
 #[async_trait]
 impl Provider for Memory {
     fn limits(&self) -> Limits {
-        Limits { gap: GAP, records: 22, pages_by_offset: true }
+        let checks_absence = self.lock().checks_absence;
+        Limits { gap: GAP, records: 22, pages_by_offset: true, checks_absence }
     }
 
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure> {
