@@ -4,16 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use holdfast_failover::answers::{Answers, NameAnswers, Pick};
-use holdfast_failover::decision::{Basis, Selection};
-use holdfast_failover::quorum::Verdict;
 use holdfast_failover::serving::{Serving, ServingPool};
 use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::resource::DnsProvider;
-use holdfast_types::id::EndpointName;
 use holdfast_types::shared_map::SharedMap;
 use holdfast_types::spec::{Policy, RecordData, Service};
-use holdfast_types::{DnsName, ServiceId};
+use holdfast_types::{DnsName, ServiceId, Timestamp};
 
+use crate::hold::Hold;
 use crate::records::{Kind, RecordSet};
 
 /// Position in a group's log. A restore or forced recovery raises the generation.
@@ -30,8 +28,8 @@ pub struct Position {
 pub(crate) enum Target {
     /// These sets, at least one. The note says how they differ from Holdfast's own answers.
     ///
-    /// While the service `awaits_health`, they replace no other addresses or host name.
-    Records { sets: BTreeMap<Kind, RecordSet>, note: String, awaits_health: bool },
+    /// A `hold` limits which addresses or host name they replace.
+    Records { sets: BTreeMap<Kind, RecordSet>, note: String, hold: Option<Hold> },
     /// Whatever is there now, for this reason.
     Held(&'static str),
     /// Nothing can be written until a resource is changed, for this reason.
@@ -47,18 +45,22 @@ pub struct Desired {
     pub(crate) source: SharedMap<DnsName, Arc<NameAnswers>>,
     /// The services from which `names` were derived.
     pub(crate) services: SharedMap<ServiceId, Arc<ServiceStatus>>,
+    /// The start of the restore's pause under which `names` were derived.
+    pub(crate) restored_at: Option<Timestamp>,
 }
 
 impl Desired {
     /// Advances to newer answers, with work in proportion to the change. Returns `true` if any
-    /// name should have other records now.
+    /// name should have other records now. `restored_at` is the start of a restore's pause, while that lasts.
     pub fn follow(
         &mut self,
         provider: &DnsProvider,
         subzones: &[DnsName],
         answers: &Answers,
         services: &SharedMap<ServiceId, Arc<ServiceStatus>>,
+        restored_at: Option<Timestamp>,
     ) -> bool {
+        let hold = |service: &ServiceStatus| Hold::of(service, restored_at);
         self.position = Position { generation: answers.generation, index: answers.index };
         let before = std::mem::replace(&mut self.source, answers.external.clone());
         let names = before.differences(&answers.external).map(|(name, ..)| name);
@@ -67,13 +69,15 @@ impl Desired {
         let checked = former.differences(services).filter_map(|(_, old, new)| {
             let (old, new) = (old?, new?);
             let dns = &new.spec.dns;
-            (dns.external && awaits_health(old) != awaits_health(new)).then_some(&dns.name)
+            (dns.external && hold(old) != hold(new)).then_some(&dns.name)
         });
+        let affects_all = std::mem::replace(&mut self.restored_at, restored_at) != restored_at;
+        let all = affects_all.then(|| answers.external.keys()).into_iter().flatten();
         let mut is_changed = false;
-        for name in names.chain(checked).filter(|name| provider.covers(name, subzones)) {
+        for name in names.chain(checked).chain(all).filter(|name| provider.covers(name, subzones)) {
             let target = answers.external.get(name).and_then(|data| {
                 let service = services.get(data.service.as_ref()?)?;
-                Some(Arc::new(Target::of(provider, &service.spec, data, awaits_health(service))))
+                Some(Arc::new(Target::of(provider, &service.spec, data, hold(service))))
             });
             is_changed |= self.names.get(name) != target.as_ref();
             match target {
@@ -85,37 +89,12 @@ impl Desired {
     }
 }
 
-fn awaits_health(service: &ServiceStatus) -> bool {
-    let health = service.endpoints.iter().map(|one| (&one.endpoint, one.verdict));
-    is_unconfirmed(&service.selection, health)
-}
-
-/// Returns `true` if nothing suggests that a selection is better than what a provider has.
-///
-/// A service starts on its first pool, and a guardrail can keep it there after that pool is down.
-fn is_unconfirmed<'a>(
-    selection: &Selection,
-    health: impl Iterator<Item = (&'a EndpointName, Verdict)>,
-) -> bool {
-    let (mut serves_dead, mut avoids_dead) = (false, false);
-    for (name, verdict) in health {
-        let is_served = || selection.served.iter().any(|one| one.endpoint == *name);
-        match verdict {
-            Verdict::Up if is_served() => return false,
-            Verdict::Down if is_served() => serves_dead = true,
-            Verdict::Down => avoids_dead = true,
-            Verdict::Up | Verdict::Unknown => {}
-        }
-    }
-    matches!(selection.basis, Basis::Unjudged | Basis::Healthy) && (serves_dead || !avoids_dead)
-}
-
 impl Target {
     pub(crate) fn of(
         provider: &DnsProvider,
         service: &Service,
         answers: &NameAnswers,
-        awaits_health: bool,
+        hold: Option<Hold>,
     ) -> Self {
         if let Some(why) = provider.refusal(service) {
             return Self::Refused(why);
@@ -144,7 +123,7 @@ impl Target {
         if sets.is_empty() {
             return Self::Held("no served endpoint has an address");
         }
-        Self::Records { sets, note: Vec::from_iter(notes).join("; "), awaits_health }
+        Self::Records { sets, note: Vec::from_iter(notes).join("; "), hold }
     }
 }
 

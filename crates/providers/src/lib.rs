@@ -17,6 +17,7 @@
 
 mod api;
 mod desired;
+mod hold;
 mod ownership;
 mod plan;
 mod reconciler;

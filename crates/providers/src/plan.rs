@@ -30,8 +30,8 @@ impl Plan {
         name: &DnsName,
         target: &Target,
     ) -> Self {
-        let (sets, note, awaits_health) = match target {
-            Target::Records { sets, note, awaits_health } => (sets, note, *awaits_health),
+        let (sets, note, hold) = match target {
+            Target::Records { sets, note, hold } => (sets, note, hold),
             Target::Held(why) => {
                 return Self::idle(NameState::Held, format!("{why}; the last records stay"));
             }
@@ -57,10 +57,15 @@ impl Plan {
         let mut changes: Vec<Change> = Kind::MANAGED.into_iter().filter_map(change).collect();
         changes.sort_by_key(|change| change.after.is_some());
         let claims = found == Marker::Absent;
-        let has_records = Kind::MANAGED.into_iter().any(|kind| zone.get(name, kind).is_some());
-        if awaits_health && has_records && changes.iter().any(Change::moves_traffic) {
-            let why = "no served endpoint is known to be up; the last records stay";
-            return Self::idle(NameState::Held, why.into());
+        if let Some(hold) = hold
+            && changes.iter().any(Change::moves_traffic)
+        {
+            let present = Kind::MANAGED.into_iter().filter_map(|kind| zone.get(name, kind));
+            let present = present.flat_map(|set| set.values.keys()).collect();
+            let wanted = sets.values().flat_map(|set| set.values.keys()).collect();
+            if !hold.permits(&present, &wanted) {
+                return Self::idle(NameState::Held, format!("{}; the last records stay", hold.why));
+            }
         }
         changes.extend(claims.then(|| owner.claim(marker)));
         let state = if changes.is_empty() { NameState::InSync } else { NameState::Pending };

@@ -123,13 +123,16 @@ impl ProviderSync {
         tasks: &mut JoinSet<Infallible>,
         view: &View,
     ) {
+        let restored_at = view.restore_pause_start();
         let mut former = std::mem::take(running);
         for (name, spec) in DnsProvider::all(&view.resources) {
             let subzones = spec.subzones(&view.resources);
             let kept = former.remove(name).filter(|it| it.spec == *spec && it.subzones == subzones);
             let start = || {
                 let mut first = Desired::default();
-                beside_other_tasks(|| first.follow(spec, &subzones, &view.answers, &view.services));
+                beside_other_tasks(|| {
+                    first.follow(spec, &subzones, &view.answers, &view.services, restored_at)
+                });
                 let (desired, follows) = watch::channel(first);
                 let (reports, status) = watch::channel(Status::default());
                 let task =
@@ -193,7 +196,8 @@ impl Providers {
 impl Running {
     fn follow(&self, view: &View) {
         self.desired.send_if_modified(|desired| {
-            desired.follow(&self.spec, &self.subzones, &view.answers, &view.services)
+            let restored_at = view.restore_pause_start();
+            desired.follow(&self.spec, &self.subzones, &view.answers, &view.services, restored_at)
         });
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_failover::answers::NameTerms;
-use holdfast_failover::decision::Served;
+use holdfast_failover::decision::{Basis, Selection, Served};
 use holdfast_failover::host_names::Hosts;
 use holdfast_failover::service_sets::SetBuilder;
 use holdfast_failover::steer::Latencies;
@@ -40,7 +40,7 @@ fn target(keys: &Value, service: &Service, weights: [u32; 2]) -> String {
     let serving = Some(Arc::new(Serving::of(service, &selection, &served, &hosts)));
     let terms = NameTerms { refused: served.is_empty(), serving, ..NameTerms::default() };
     let answers = NameAnswers::new(terms, builder.sets(&served).into());
-    match Target::of(&provider(keys), service, &answers, false) {
+    match Target::of(&provider(keys), service, &answers, None) {
         Target::Records { sets, note, .. } => {
             let sets = sets.iter().map(|(kind, set)| format!("{} {set}", kind.label()));
             format!("{}: {note}", sets.collect::<Vec<_>>().join(" "))
@@ -60,35 +60,6 @@ fn the_served_addresses_are_written_with_at_least_the_providers_ttl() {
     assert_eq!(target(&json!({}), &service(), [0, 1]), "A 10.0.0.2 (TTL 30): ");
     let raised = "A 10.0.0.1 (TTL 60): the TTL is raised to min_ttl";
     assert_eq!(target(&json!({ "type": "cloudflare" }), &service(), [1, 0]), raised);
-}
-
-#[test]
-fn a_selection_is_unconfirmed_while_it_serves_only_dead_or_unchecked_endpoints() {
-    let service = service();
-    let served = service.endpoints().take(1).map(|(pool, endpoint)| Served {
-        pool: pool.name.clone(),
-        endpoint: endpoint.name.clone(),
-        address: endpoint.address.clone(),
-        port: endpoint.port,
-        weight: 1,
-    });
-    let mut selection = Selection { served: served.collect(), ..Selection::default() };
-    for (basis, health, expected) in [
-        (Basis::Unjudged, [Verdict::Unknown, Verdict::Unknown], true),
-        (Basis::Healthy, [Verdict::Unknown, Verdict::Up], true),
-        (Basis::Healthy, [Verdict::Up, Verdict::Unknown], false),
-        (Basis::Healthy, [Verdict::Unknown, Verdict::Down], false),
-        (Basis::Healthy, [Verdict::Down, Verdict::Up], true),
-        (Basis::Healthy, [Verdict::Down, Verdict::Unknown], true),
-        (Basis::Healthy, [Verdict::Down, Verdict::Down], true),
-        (Basis::AllDown, [Verdict::Down, Verdict::Down], false),
-        (Basis::Ordered, [Verdict::Down, Verdict::Up], false),
-        (Basis::Ordered, [Verdict::Unknown, Verdict::Unknown], false),
-    ] {
-        selection.basis = basis;
-        let names = service.endpoints().map(|(_, endpoint)| &endpoint.name);
-        assert_eq!(is_unconfirmed(&selection, names.zip(health)), expected, "{basis:?} {health:?}");
-    }
 }
 
 #[test]

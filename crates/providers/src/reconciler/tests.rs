@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use self::memory::{Fault, GAP, Memory};
 use super::*;
 use crate::desired::{Position, Target};
+use crate::hold::Hold;
 use crate::ownership::stamp;
 use crate::records::{Kind, RecordSet};
 use crate::status::NameState;
@@ -37,7 +38,7 @@ fn address(memory: &Memory, label: &str) -> String {
 fn decide(desired: &mut Desired, label: &str, value: &str) {
     let kind = if value.ends_with(".test") { Kind::Cname } else { Kind::A };
     let sets = [(kind, RecordSet::new(30, [value.to_owned()]))].into();
-    let target = Target::Records { sets, note: String::new(), awaits_health: false };
+    let target = Target::Records { sets, note: String::new(), hold: None };
     desired.names.insert(name(label), Arc::new(target));
     desired.position.index += 1;
 }
@@ -274,7 +275,8 @@ async fn an_unconfirmed_answer_creates_a_name_or_changes_a_ttl_but_moves_no_traf
     leader.decide("same", US);
     pass(1).await;
     let sets = [(Kind::A, RecordSet::new(5, [US.to_owned()]))].into();
-    let target = Arc::new(Target::Records { sets, note: String::new(), awaits_health: true });
+    let hold = Some(Hold { why: "unconfirmed", dead: Default::default() });
+    let target = Arc::new(Target::Records { sets, note: String::new(), hold });
     let labels = ["shop", "adopted", "new", "same"];
     leader.desired.send_modify(|desired| {
         desired.names.extend(labels.map(|label| (name(label), target.clone())));
@@ -332,7 +334,7 @@ async fn a_deletion_between_two_pages_hides_no_record() {
     for count in [2, 1].repeat(40) {
         let values = [EU, US].into_iter().take(count).map(str::to_owned);
         let sets = [(Kind::A, RecordSet::new(30, values))].into();
-        let target = Arc::new(Target::Records { sets, note: String::new(), awaits_health: false });
+        let target = Arc::new(Target::Records { sets, note: String::new(), hold: None });
         leader.desired.send_modify(|desired| drop(desired.names.insert(name("a"), target)));
         sleep(Duration::from_millis(700)).await;
     }

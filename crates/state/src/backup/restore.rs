@@ -42,7 +42,7 @@ use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::recovery::hook_call::CallOwner;
 use crate::recovery::run::RunChange;
-use crate::{Snapshot, State};
+use crate::{Snapshot, State, View};
 
 /// Reason that everything gets which a restore stops.
 const RESTORED: &str = "the cluster was restored from a backup";
@@ -93,6 +93,13 @@ impl Snapshot {
         let some = counts.iter().filter(|(_, count)| *count > 0);
         let some: Vec<String> = some.map(|(what, count)| format!("{what}: {count}")).collect();
         (!some.is_empty()).then(|| some.join(", "))
+    }
+}
+
+impl View {
+    /// Returns the start of the pause that a restore has set, while that pause is in force.
+    pub fn restore_pause_start(&self) -> Option<Timestamp> {
+        self.pause.as_ref().filter(|pause| pause.reason == RESTORED).map(|pause| pause.set_at)
     }
 }
 
