@@ -182,7 +182,7 @@ impl DnsProvider {
     pub fn algorithm(&self) -> Result<TsigAlgorithm, String> {
         match self.algorithm.as_str() {
             "" => Ok(TsigAlgorithm::HmacSha256),
-            named => named.parse(),
+            named => named.trim_end_matches('.').to_ascii_lowercase().parse(),
         }
     }
 
@@ -193,6 +193,7 @@ impl DnsProvider {
             Some((host, port)) if server.parse::<IpAddr>().is_err() => (host, port.parse().ok()?),
             _ => (server, 53),
         };
+        let host = host.strip_suffix('.').unwrap_or(host);
         let is_address = server.parse::<IpAddr>().is_ok() || server.parse::<SocketAddr>().is_ok();
         let is_valid = port > 0 && (is_address || is_host_name(host));
         is_valid.then(|| (host.trim_matches(['[', ']']), port))
@@ -226,10 +227,10 @@ impl DnsProvider {
                 (false, false) if !optional.contains(&key) => {
                     format!("type {label}{with_role} does not use it; remove it")
                 }
-                _ if text.len() > LONGEST || !text.bytes().all(|it| it.is_ascii_graphic()) => {
-                    format!("write at most {LONGEST} ASCII characters, without spaces")
-                }
-                _ => continue,
+                _ => match text_problem(text) {
+                    Some(problem) => problem,
+                    None => continue,
+                },
             };
             return Err(spec_error(key, problem));
         }
@@ -243,10 +244,7 @@ impl DnsProvider {
                 return Err(spec_error("server", problem));
             }
             self.algorithm().map_err(|problem| spec_error("algorithm", problem))?;
-            let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/=".contains(&byte);
-            let is_valid =
-                self.secret.len().is_multiple_of(4) && self.secret.bytes().all(is_base64);
-            if !is_valid && !is_sealed(&self.secret) {
+            if !is_base64(&self.secret) && !is_sealed(&self.secret) {
                 let problem = "it is not base64; copy the secret from the server's key file";
                 return Err(spec_error("secret", problem));
             }
@@ -269,6 +267,41 @@ impl DnsProvider {
         }
         Ok(())
     }
+}
+
+/// Returns what is wrong with the text of a key, without quoting it.
+fn text_problem(text: &str) -> Option<String> {
+    const SET: &str = "write ${NAME}, and pass the value with `holdfast apply --set NAME=VALUE`";
+    if text.starts_with("file:") || text.starts_with("env:") {
+        return Some(format!("a manifest reads neither files nor the environment; {SET}"));
+    }
+    if text.contains("${") {
+        return Some("its variable has no value; pass one with `--set NAME=VALUE`".into());
+    }
+    if text.len() > LONGEST {
+        return Some(format!("write at most {LONGEST} characters"));
+    }
+    let problem = match text.chars().find(|it| !it.is_ascii_graphic())? {
+        '\n' => "it contains a line break; write it on one line, without YAML's `|` or `>`",
+        '\r' => "it contains a carriage return, as from Windows line endings; remove it",
+        '\u{feff}' => "it contains a byte order mark; save its file as UTF-8 without one",
+        ' ' | '\t' => "it contains a space or tab; write only the value, without other words",
+        _ => "it contains a character that is not printable ASCII; copy the value again",
+    };
+    Some(problem.into())
+}
+
+/// Returns `true` for padded base64 whose unused bits are zero (RFC 4648, sections 3.5 and 4).
+fn is_base64(text: &str) -> bool {
+    let data = text.trim_end_matches('=');
+    let ends_well = match text.len() - data.len() {
+        0 => true,
+        1 => data.ends_with(|last: char| "AEIMQUYcgkosw048".contains(last)),
+        2 => data.ends_with(['A', 'Q', 'g', 'w']),
+        _ => false,
+    };
+    let is_digit = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
+    ends_well && text.len().is_multiple_of(4) && data.bytes().all(is_digit)
 }
 
 impl Plain for DnsProvider {
@@ -354,7 +387,17 @@ mod tests {
             ("route53", json!({ "zone_id": "/hostedzone/Z1" }), "zone_id: write only the id"),
             ("cloudflare", json!({ "min_ttl": "30s" }), ""),
             ("cloudflare", json!({ "min_ttl": "1s" }), "min_ttl: must be 30s to 1h"),
-            ("cloudflare", json!({ "secret": "hush\n" }), "secret: write at most"),
+            ("cloudflare", json!({ "secret": "hush\n" }), "secret: it contains a line break"),
+            ("cloudflare", json!({ "secret": "hush\r" }), "secret: it contains a carriage"),
+            ("cloudflare", json!({ "secret": "\u{feff}hush" }), "secret: it contains a byte"),
+            ("cloudflare", json!({ "secret": "Bearer hush" }), "secret: it contains a space"),
+            ("cloudflare", json!({ "secret": "file:hush" }), "secret: a manifest reads"),
+            ("route53", json!({ "secret": "env:hush" }), "secret: a manifest reads"),
+            ("rfc2136", json!({ "secret": "${hush}" }), "secret: its variable has no"),
+            ("rfc2136", json!({ "secret": "ab=dabcd" }), "secret: it is not base64"),
+            ("rfc2136", json!({ "secret": "YR==" }), "secret: it is not base64"),
+            ("rfc2136", json!({ "secret": "YWI=", "algorithm": "HMAC-SHA256." }), ""),
+            ("rfc2136", json!({ "secret": "YQ==", "server": "ns1.example.com.:53" }), ""),
             ("cloudflare", json!({ "url": "api.example" }), "url: "),
         ] {
             let checked = provider(kind, &changes).plain().validate();
