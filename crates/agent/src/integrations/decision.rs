@@ -45,6 +45,7 @@ struct Listeners {
 pub(crate) fn start(
     config: &DecisionConfig,
     is_first_start: bool,
+    has_predecessor: bool,
     answers: &AnswersSource,
     clock: Arc<dyn Clock>,
     stop: CancellationToken,
@@ -54,13 +55,13 @@ pub(crate) fn start(
         return Ok(status);
     }
     // An agent that replaces another one listens before that one stops.
-    let mut first = match open(config, clock.now()) {
+    let mut first = match open(config, has_predecessor, clock.now()) {
         Err(problem) if is_first_start => return Err(problem),
         opened => Some(opened),
     };
     let (config, answers, opening) = (config.clone(), answers.clone(), status.clone());
     let serving = async move {
-        let attempt = || ready(first.take().unwrap_or_else(|| open(&config, clock.now())));
+        let attempt = || ready(first.take().unwrap_or_else(|| open(&config, false, clock.now())));
         let listeners = opening.open(attempt).await;
         if let Err(error) = serve(listeners, config, answers, clock).await {
             opening.fail(&format!("decision: {error}; restart the agent"));
@@ -89,9 +90,9 @@ fn certificate(config: &DecisionConfig, now: Timestamp) -> Result<Option<Arc<Ope
     loaded.transpose().map_err(|error| format!("decision.cert: {error}"))
 }
 
-fn open(config: &DecisionConfig, now: Timestamp) -> Result<Listeners, String> {
+fn open(config: &DecisionConfig, may_share: bool, now: Timestamp) -> Result<Listeners, String> {
     let listen = |key: &str, address: SocketAddr| {
-        bind(address).map_err(|error| {
+        bind(address, may_share).map_err(|error| {
             format!("{key}: cannot listen on {address}: {error}; is another process using it? (ss -ltnp)")
         })
     };
@@ -104,9 +105,19 @@ fn open(config: &DecisionConfig, now: Timestamp) -> Result<Listeners, String> {
 }
 
 /// Listens on a port that an agent which replaces this one can share, so that it is never closed.
-fn bind(address: SocketAddr) -> io::Result<std::net::TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    socket.set_reuseaddr(true)?;
+///
+/// Errors: the port is in use, unless `may_share`.
+fn bind(address: SocketAddr, may_share: bool) -> io::Result<std::net::TcpListener> {
+    let new_socket = || {
+        let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
+        socket.set_reuseaddr(true)?;
+        io::Result::Ok(socket)
+    };
+    if !may_share {
+        // Other programs, such as HAProxy, set SO_REUSEPORT too and would get some of the requests.
+        new_socket()?.bind(address)?;
+    }
+    let socket = new_socket()?;
     socket.set_reuseport(true)?;
     socket.bind(address)?;
     socket.listen(1024)?.into_std()
@@ -169,6 +180,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_port_is_shared_only_with_a_predecessor() {
+        let first = bind(SocketAddr::from(([127, 0, 0, 1], 0)), false).expect("a free port");
+        let address = first.local_addr().expect("it is bound");
+        let refusal = bind(address, false).expect_err("it is in use");
+        assert_eq!(refusal.kind(), io::ErrorKind::AddrInUse);
+        bind(address, true).expect("a successor shares it");
+    }
+
+    #[tokio::test]
     async fn a_port_in_use_is_reported_until_it_is_free() {
         let occupant = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let address = occupant.local_addr().expect("it is bound");
@@ -176,8 +196,9 @@ mod tests {
         let (_publisher, answers) = holdfast_dns::channel();
         let stop = CancellationToken::new();
         let _stop_on_drop = stop.clone().drop_guard();
-        let begin =
-            |is_first| start(&config, is_first, &answers, Arc::new(SystemClock), stop.clone());
+        let begin = |is_first| {
+            start(&config, is_first, false, &answers, Arc::new(SystemClock), stop.clone())
+        };
         let refusal = begin(true).expect_err("a new agent exits");
         assert!(refusal.starts_with("decision.listen: cannot listen on "), "{refusal}");
         let status = begin(false).expect("an agent that has served continues");

@@ -113,9 +113,10 @@ async fn run_whole(
         sockets = Inherited::default();
         pause = LONGEST_PAUSE.min(2 * pause);
     };
-    let stop = dns_stop.clone();
-    let decision = decision::start(&config.decision, is_first_start, &answers, clock.clone(), stop)
-        .map_err(AgentError::Ended)?;
+    let (stop, replaces) = (dns_stop.clone(), predecessor.is_some());
+    let decision =
+        decision::start(&config.decision, is_first_start, replaces, &answers, clock.clone(), stop)
+            .map_err(AgentError::Ended)?;
     let inside = Supervisor {
         config,
         publisher,
