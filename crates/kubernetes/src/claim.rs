@@ -41,6 +41,17 @@ pub(crate) struct Claim {
     pub(crate) endpoints: Vec<PoolEndpoint>,
 }
 
+/// A weight, with an error that names its range.
+struct Weight(u16);
+
+impl FromStr for Weight {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        text.parse().map(Self).map_err(|_| "write a whole number from 0 to 65535")
+    }
+}
+
 /// Returns what the names of an object's endpoints start with, such as `eu-web-s1f2e3d`.
 ///
 /// The names are the only record of which object owns an endpoint, so a restart loses nothing.
@@ -78,7 +89,7 @@ impl<'a> Owner<'a> {
     ) -> Result<Claim, Problem> {
         let service = self.service(options)?;
         let pool = self.parsed("pool")?.unwrap_or_else(|| options.cluster.clone());
-        let weight = self.parsed("weight")?.unwrap_or(1);
+        let weight = self.parsed("weight")?.map_or(1, |Weight(weight)| weight);
         let (key, target) = self.target(inventory)?;
         let Some(addresses) = &target.addresses else {
             return Err(Problem(Reason::Invalid, format!("{key} must have the type LoadBalancer")));

@@ -3,7 +3,8 @@
 //! Both use the same lease, and a controller that was paused or cut off cannot tell that its watches
 //! lag. So it changes endpoints only if they are as it wrote them, or as it read them before its
 //! lists began. Otherwise it forgets all objects and lists them again. Each write names the revision
-//! that was read, which covers a pause between the two.
+//! that was read, which covers a pause between the two. The new lists begin only if it has
+//! not lost the election meanwhile.
 
 use std::collections::BTreeMap;
 

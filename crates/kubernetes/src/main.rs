@@ -11,7 +11,9 @@
 //! see or understand stays registered, and Holdfast's checks decide whether it is served.
 
 mod agents;
+mod batches;
 mod claim;
+mod election;
 mod fence;
 mod grant;
 mod inventory;
@@ -36,6 +38,7 @@ use tokio::sync::watch;
 use tracing_subscriber::EnvFilter;
 
 use crate::agents::Agents;
+use crate::election::{Candidate, Election};
 use crate::inventory::{Inventory, Kind};
 use crate::options::Options;
 use crate::readiness::Readiness;
@@ -76,9 +79,13 @@ async fn run(options: &Options) -> Result<()> {
         let lease = format!("{}-{}", options.cluster, watcher::cluster_id(&client).await);
         tracing::info!(lease, "starting");
         let mut registrar = Registrar::new(options, lease, agents);
+        let (election, mut candidate) = (Election::new(&client, options), Candidate::default());
         loop {
-            reconcile(options, &client, &mut registrar, &reports, &readiness).await;
-            tracing::info!("Holdfast has changes that this process did not make; listing again");
+            election.until(true, &mut candidate, &readiness).await;
+            tokio::select! {
+                () = election.until(false, &mut candidate, &readiness) => {}
+                () = lead(options, &client, &election, &mut registrar, &reports, &readiness) => {}
+            }
         }
     };
     tokio::select! {
@@ -92,17 +99,37 @@ async fn run(options: &Options) -> Result<()> {
     Ok(())
 }
 
+/// Does the work of the elected process.
+async fn lead(
+    options: &Options,
+    client: &kube::Client,
+    election: &Election,
+    registrar: &mut Registrar<'_>,
+    reports: &watch::Sender<Reports>,
+    readiness: &Readiness,
+) {
+    loop {
+        reconcile(options, client, election, registrar, reports, readiness).await;
+        tracing::info!("Holdfast has changes that this process did not make; listing again");
+    }
+}
+
 /// Follows the cluster from an empty inventory, until the registrar needs new lists.
 async fn reconcile(
     options: &Options,
     client: &kube::Client,
+    election: &Election,
     registrar: &mut Registrar<'_>,
     reports: &watch::Sender<Reports>,
     readiness: &Readiness,
 ) {
     readiness.forget_lists();
     let (inventory, changes) = watch::channel(Inventory::default());
-    let watchers = Kind::ALL.map(|kind| watcher::follow(client, kind, &inventory, readiness));
+    let watchers = async {
+        // Until then the inventory is empty, so the passes renew the lease and change nothing.
+        election.confirm().await;
+        join_all(Kind::ALL.map(|kind| watcher::follow(client, kind, &inventory, readiness))).await;
+    };
     let passes = async {
         // A pass before the lists is safe, but would report every target as unknown.
         let patience = watcher::PATIENCE.min(options.lease / 3);
@@ -110,7 +137,7 @@ async fn reconcile(
         registrar.run(changes, reports, readiness).await;
     };
     tokio::select! {
-        _ = join_all(watchers) => {}
+        () = watchers => {}
         () = passes => {}
     }
 }

@@ -39,6 +39,10 @@ pub(crate) struct Options {
     /// Length of the lease, 5s to 24h; it is renewed three times as often.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = lease)]
     pub(crate) lease: Duration,
+    /// Kubernetes namespace of the Lease that elects the active controller; by default that of the
+    /// pod or the kubeconfig.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) namespace: Option<String>,
     /// Address for /healthz and /readyz.
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7481")]
     pub(crate) listen: SocketAddr,

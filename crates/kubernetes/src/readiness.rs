@@ -12,6 +12,7 @@ use crate::inventory::Kind;
 
 pub(crate) const API_SERVER: &str = "API server";
 pub(crate) const HOLDFAST: &str = "Holdfast";
+pub(crate) const ELECTION: &str = "election";
 const STARTING: &str = "starting";
 
 /// The problem of each part that has one.

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status};
 
 use crate::agents::{Agents, Group};
+use crate::batches::{Batches, owner};
 use crate::claim::{Problem, Reason};
 use crate::fence::Fence;
 use crate::inventory::Inventory;
@@ -178,8 +179,9 @@ impl<'a> Registrar<'a> {
         let (mut observed, mut lines) = (BTreeMap::new(), BTreeMap::new());
         for (service, live, own, entry) in entries {
             let wanted = plan.wanted(&service, &own);
-            if let Err(problem) = self.update(&service, entry.revision, wanted, own, live).await {
-                plan.reject(&service, |_| Some(problem.clone()));
+            match self.update(&service, entry.revision, &wanted, &own, live).await {
+                Ok(refused) => plan.reject(&service, |it| refused.get(owner(it.first()?)).cloned()),
+                Err(problem) => plan.reject(&service, |_| Some(problem.clone())),
             }
             if plan.shows_status(&service) {
                 let line = self.line(&service, &mut lines).await;
@@ -190,29 +192,37 @@ impl<'a> Registrar<'a> {
         observed
     }
 
-    /// Registers `wanted` if it differs. If that is refused, `own` regains an expired lease.
+    /// Registers as much of `wanted` as Holdfast accepts, and returns the refusals by owner.
+    ///
+    /// If no change is accepted, `own` regains an expired lease.
     async fn update(
         &mut self,
         service: &ServiceId,
-        revision: u64,
-        wanted: Vec<PoolEndpoint>,
-        own: Vec<PoolEndpoint>,
+        mut revision: u64,
+        wanted: &[PoolEndpoint],
+        own: &[PoolEndpoint],
         live: &[PoolEndpoint],
-    ) -> Result<(), Problem> {
+    ) -> Result<BTreeMap<String, Problem>, Problem> {
         if wanted.is_empty() && own.is_empty() {
             self.occupied.remove(service);
         } else {
             self.occupied.insert(service.clone());
         }
-        if wanted == own && wanted == live {
-            return Ok(());
+        let mut batches = Batches::new(own, wanted);
+        while let Some(request) = batches.request() {
+            match self.register(service, revision, request.clone()).await {
+                Ok(next) => {
+                    revision = next;
+                    batches.accept(request);
+                }
+                Err(problem) if problem.0 == Reason::Refused => batches.refuse(problem),
+                Err(problem) => return Err(problem),
+            }
         }
-        let can_fall_back = own != wanted && own != live;
-        let result = self.register(service, revision, wanted).await;
-        if can_fall_back && matches!(result, Err(Problem(Reason::Refused, _))) {
-            drop(self.register(service, revision, own).await);
+        if batches.current == own && own != live {
+            self.register(service, revision, own.to_vec()).await?;
         }
-        result
+        Ok(batches.refused)
     }
 
     async fn read(&mut self, service: &ServiceId) -> Result<pb::ServiceEntry, Problem> {
@@ -263,12 +273,13 @@ impl<'a> Registrar<'a> {
     }
 
     /// Replaces the lease's endpoints in a service in one change, if it still has this revision.
+    /// Returns the new revision.
     async fn register(
         &mut self,
         service: &ServiceId,
         revision: u64,
         endpoints: Vec<PoolEndpoint>,
-    ) -> Result<(), Problem> {
+    ) -> Result<u64, Problem> {
         let is_same = |it: &&Refusal| it.service == *service && it.endpoints == endpoints;
         if let Some(refusal) = self.refusals.iter().find(is_same) {
             return Err(refusal.problem.clone());
@@ -286,10 +297,11 @@ impl<'a> Registrar<'a> {
         let status = match self.agents.call(Group::Of(service), message, send).await {
             Ok(response) => {
                 tracing::info!(%service, endpoints = endpoints.len(), "registered");
-                if response.into_inner().changed {
+                let response = response.into_inner();
+                if response.changed {
                     self.fence.wrote(service, endpoints);
                 }
-                return Ok(());
+                return Ok(response.revision);
             }
             Err(status) => status,
         };

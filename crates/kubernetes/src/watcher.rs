@@ -18,7 +18,7 @@ use crate::readiness::{API_SERVER, Readiness};
 /// Time for which the API server keeps one watch open.
 const WATCH_SECONDS: u32 = 60;
 /// Pause before the first new list after a failure; it doubles up to `LONGEST_PAUSE`.
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+pub(crate) const FIRST_PAUSE: Duration = Duration::from_millis(500);
 const LONGEST_PAUSE: Duration = Duration::from_secs(15);
 /// Time that a watch must last before the pause starts over.
 const STEADY: Duration = Duration::from_secs(30);

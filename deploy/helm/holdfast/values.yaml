@@ -1,7 +1,7 @@
 image:
-  # Where you pushed the image that deploy/image builds.
+  # Where you pushed the image that deploy/image builds, without a tag.
   repository: ""
-  # Default: the chart's appVersion.
+  # Default: the chart's appVersion. To pin a digest, write TAG@sha256:DIGEST.
   tag: ""
   pullSecrets: []
 
@@ -38,8 +38,12 @@ controller:
   # API addresses of the agents, as HOST:PORT. Default: those of `agents.addresses`.
   endpoints: []
   # NAMESPACE=SERVICE: which Kubernetes namespace may register into which Holdfast services.
+  # One pair per item; `*` stands only for a whole name.
   allow: []
+  # From 5s to 24h, such as 90s or 1m30s.
   lease: 30s
+  nodeSelector: {}
+  tolerations: []
   # Holds ca.crt, tls.crt and tls.key.
   secret: holdfast-controller
   resources:

@@ -125,7 +125,7 @@ fn the_guide_registers_a_load_balancer_and_reports_its_status() -> Result<()> {
     let cluster = holdfast(&mut lab, dir)?;
     let _site = Site::start(&mut lab, ("front", at(101)), dir, None)?;
     cluster.await_answer(&[0], SHOP, &Answer::of(&[]))?;
-    let _controller = install(&eu, &cluster)?;
+    let controller = install(&eu, &cluster)?;
     let ([annotate], [resource]) = (GUIDE.steps(3)?, GUIDE.steps(4)?);
     eu.does(&format!("{}\n{annotate}", front(101)))?;
     cluster.await_answer(&[0], SHOP, &Answer::of(&[at(101)]))?;
@@ -146,8 +146,36 @@ fn the_guide_registers_a_load_balancer_and_reports_its_status() -> Result<()> {
     await_endpoints(&cluster, &[(101, false)])?;
     eu.until(STATUS, "UP eu True True True")?;
     does_not_undo_a_change_without_new_lists(&eu, &cluster)?;
+    // An object that Holdfast refuses does not keep the deleted one registered.
+    eu.does(&ingress("bad", 0).replace("10.77.0.0", "0.0.0.0"))?;
+    eu.until(&format!("{EVENTS} --field-selector involvedObject.name=bad"), "Holdfast refuses")?;
     eu.does("kubectl -n web delete holdfastservice shop")?;
-    await_endpoints(&cluster, &[])
+    await_endpoints(&cluster, &[])?;
+    yields_to_a_successor_with_other_options(&eu, &cluster, &controller)
+}
+
+/// The former controller resumes, and finds an endpoint that only its successor allows.
+fn yields_to_a_successor_with_other_options(
+    k8s: &Kubernetes<'_>,
+    cluster: &Cluster,
+    former: &Process,
+) -> Result<()> {
+    former.signal(Signal::STOP)?;
+    k8s.does(&format!(
+        "mv ~/controller.log ~/former.log
+         kubectl -n holdfast-controller get deployment holdfast-controller -o json |
+           sed 's/web=shop/*=shop/; s/0.0.0.0:7481/127.0.0.1:7482/' | kubectl replace -f -
+         {}",
+        ingress("other", 102).replace("-n web", "-n default")
+    ))?;
+    let _successor = k8s.start_controller()?;
+    await_endpoints(cluster, &[(102, false)])?;
+    let writes = "grep -c 'registered.*endpoints=0' ~/former.log";
+    let before = k8s.does(writes)?;
+    former.signal(Signal::CONT)?;
+    k8s.until("curl -s 127.0.0.1:7481/readyz", "standing by")?;
+    assert_eq!(k8s.does(writes)?, before, "the former controller wrote");
+    await_endpoints(cluster, &[(102, false)])
 }
 
 /// A user removes the only endpoint, as a successor might, while the controller is cut off.
@@ -278,6 +306,16 @@ fn the_chart_installs_restricted_pods_that_equal_the_plain_manifests() -> Result
     for (bad, expected) in [
         ("controller.clustr=eu", "clustr"),
         ("controller.cluster=EU", "/controller/cluster"),
+        ("controller.allow[0]=web = shop", "/controller/allow/0"),
+        ("controller.allow[0]=web=shop-*", "/controller/allow/0"),
+        ("controller.allow[0]=web=shop\\,cart", "/controller/allow/0"),
+        ("controller.endpoints[0]=a:1\\,b:1", "/controller/endpoints/0"),
+        ("controller.endpoints[0]=a:65536", "/controller/endpoints/0"),
+        ("controller.lease=30s1m", "/controller/lease"),
+        ("controller.lease=4s", "from 5s to 24h"),
+        ("controller.lease=24h1s", "from 5s to 24h"),
+        ("image.repository=holdfast:1.2", "/image/repository"),
+        ("image.tag=sha256:abc", "/image/tag"),
         ("agents.addresses={10.96.0.20}", "/agents/addresses"),
         ("agents.enabled=false,controller.enabled=false", "nothing to install"),
     ] {

@@ -103,6 +103,7 @@ fn a_mistake_is_explained_and_removes_nothing() {
         (service(&[("service", "Shop!")]), "holdfast.internal/service: \"Shop!\" is invalid"),
         (service(&[("service", "cart")]), "namespace web may not register into service cart"),
         (service(&[("service", "shop"), ("weight", "-1")]), "holdfast.internal/weight: \"-1\""),
+        (service(&[("service", "shop"), ("weight", "70000")]), "from 0 to 65535"),
         (service(&[("service", "shop"), ("port", "0")]), "web (8080)"),
         (with(shop(), "spec", "ports", two), "a (1), b (2)"),
         (with(shop(), "spec", "type", "ClusterIP".into()), "must have the type LoadBalancer"),

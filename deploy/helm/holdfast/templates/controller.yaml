@@ -5,11 +5,16 @@
 {{- range .Values.agents.addresses }}{{ $endpoints = append $endpoints (printf "%s:7444" .) }}{{ end }}
 {{- end }}
 {{- if not $endpoints }}{{ fail "controller.endpoints: list the API addresses of the agents, as HOST:PORT" }}{{ end }}
+{{- $seconds := 0 }}
+{{- range $unit, $size := dict "h" 3600 "m" 60 "s" 1 }}
+{{- $seconds = regexFind (print "[0-9]+" $unit) $controller.lease | trimSuffix $unit | atoi | mul $size | add $seconds }}
+{{- end }}
+{{- if or (lt $seconds 5) (gt $seconds 86400) }}{{ fail "controller.lease: a lease lasts from 5s to 24h" }}{{ end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata: { name: holdfast-controller, namespace: {{ quote .Release.Namespace }} }
 spec:
-  # Two controllers with different options would undo each other's changes. Endpoints stay while none runs.
+  # Only the newest controller is active. Endpoints stay while none runs.
   replicas: 1
   strategy: { type: Recreate }
   selector:
@@ -20,6 +25,12 @@ spec:
     spec:
       serviceAccountName: holdfast-controller
       {{- include "holdfast.pod" . | nindent 6 }}
+      {{- with $controller.nodeSelector }}
+      nodeSelector: {{ toJson . }}
+      {{- end }}
+      {{- with $controller.tolerations }}
+      tolerations: {{ toJson . }}
+      {{- end }}
       containers:
         - name: controller
           {{- include "holdfast.container" . | nindent 10 }}
@@ -27,6 +38,7 @@ spec:
           args:
             - --cluster={{ $controller.cluster }}
             - --lease={{ $controller.lease }}
+            - --namespace={{ .Release.Namespace }}
             - --listen=0.0.0.0:7481
             - --ca=/etc/holdfast-keys/ca.crt
             - --cert=/etc/holdfast-keys/tls.crt
@@ -72,6 +84,21 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata: { name: holdfast-controller }
 roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: holdfast-controller }
+subjects:
+  - { kind: ServiceAccount, name: holdfast-controller, namespace: {{ quote .Release.Namespace }} }
+---
+# The Lease that elects the active controller. RBAC cannot restrict `create` to a name.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: { name: holdfast-controller, namespace: {{ quote .Release.Namespace }} }
+rules:
+  - { apiGroups: [coordination.k8s.io], resources: [leases], verbs: [create] }
+  - { apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [holdfast-controller-{{ $controller.cluster }}], verbs: [get, update] }
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: { name: holdfast-controller, namespace: {{ quote .Release.Namespace }} }
+roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: holdfast-controller }
 subjects:
   - { kind: ServiceAccount, name: holdfast-controller, namespace: {{ quote .Release.Namespace }} }
 ---
