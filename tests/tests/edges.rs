@@ -27,7 +27,7 @@ const EDGES: &[(&str, &str)] = &[
     ("calendar", "state"),
     ("present", "state calendar wire"),
     ("console", "state notify oidc calendar host present wire"),
-    ("notify", "state"),
+    ("notify", "state host"),
     ("oidc", "types notify"),
     ("xds", "types failover"),
     ("decision", "types failover"),

@@ -4,9 +4,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_host::saved;
+use holdfast_types::pem::why_no_certificate;
 use hyper::HeaderMap;
 use hyper::header::{HeaderName, HeaderValue};
 use rustls::RootCertStore;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject as _;
 use tokio::sync::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout};
@@ -113,6 +117,8 @@ pub(crate) struct Loaded {
     /// The authorities of the machine, and those of `ca`.
     pub(crate) roots: Arc<RootCertStore>,
     pub(crate) ca: Result<Option<String>, String>,
+    /// Why the file in `SSL_CERT_FILE` cannot be used.
+    pub(crate) cert_file_problem: Option<String>,
     servers: Vec<Result<Credentials, String>>,
 }
 
@@ -128,7 +134,7 @@ impl Outbound {
     }
 
     fn read_ca(&self) -> Result<Option<String>, String> {
-        let pem = self.ca.as_deref().map(read_text).transpose();
+        let pem = self.ca.as_deref().map(read_certificates).transpose();
         let pem = pem.map_err(|why| format!("outbound.ca: {why}"))?;
         authorities_in(pem.as_deref()).map_err(|why| why.replace("ca_pem", "outbound.ca"))?;
         Ok(pem)
@@ -138,8 +144,16 @@ impl Outbound {
     fn load(&self, last: Option<&Loaded>) -> Loaded {
         let ca = self.read_ca().or_else(|why| last.and_then(|it| it.ca.clone().ok()).ok_or(why));
         let mut roots = RootCertStore::empty();
+        let mut certificates = rustls_native_certs::load_native_certs().certs;
+        // The library reads this file too, but only as plain PEM, and without a useful error.
+        let file = std::env::var_os("SSL_CERT_FILE").filter(|file| !file.is_empty());
+        let named = file.map(|file| certificates_in(Path::new(&file))).transpose();
+        let cert_file_problem = named.as_ref().err().map(|why| format!("SSL_CERT_FILE: {why}"));
+        certificates.extend(named.ok().flatten().unwrap_or_default());
+        certificates.sort_unstable_by(|one, other| one[..].cmp(&other[..]));
+        certificates.dedup();
         // Some machines have certificates that rustls cannot read. The others are still good.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        roots.add_parsable_certificates(certificates);
         if let Ok(Some(added)) = authorities_in(ca.as_ref().ok().and_then(Option::as_deref)) {
             roots.extend(added.roots.iter().cloned());
         }
@@ -151,7 +165,7 @@ impl Outbound {
             let before = last.and_then(|last| last.servers[place].clone().ok());
             server.read().or_else(|why| before.ok_or(why))
         });
-        Loaded { roots, ca, servers: servers.collect() }
+        Loaded { roots, ca, cert_file_problem, servers: servers.collect() }
     }
 }
 
@@ -184,11 +198,37 @@ impl OutboundServer {
 
 fn read_text(file: &Path) -> Result<String, String> {
     let name = file.display();
-    let text = std::fs::read_to_string(file).map_err(|why| format!("cannot read {name}: {why}"))?;
-    match text.trim_start_matches('\u{feff}').trim() {
+    let text = saved::read(file).map_err(|why| format!("cannot read {name}: {why}"))?;
+    match text.trim() {
         "" => Err(format!("{name} is empty")),
         text => Ok(text.to_owned()),
     }
+}
+
+/// Reads a file of PEM certificates, whose comments may have any encoding.
+fn read_certificates(file: &Path) -> Result<String, String> {
+    read_text(file).or_else(|why| {
+        let bytes = std::fs::read(file).unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes);
+        if text.contains("-----BEGIN ") {
+            Ok(text.into_owned())
+        } else if bytes.trim_ascii().is_empty() {
+            Err(why)
+        } else {
+            Err(format!("{}: {}", file.display(), why_no_certificate(&bytes)))
+        }
+    })
+}
+
+/// Returns the certificates in a file. Errors: its name, and why it has none.
+fn certificates_in(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+    let text = read_certificates(file)?;
+    let all: Vec<_> =
+        CertificateDer::pem_slice_iter(text.as_bytes()).map_while(Result::ok).collect();
+    if all.is_empty() {
+        return Err(format!("{}: {}", file.display(), why_no_certificate(text.as_bytes())));
+    }
+    Ok(all)
 }
 
 /// Converts custom headers. Errors: the name of an invalid one.
@@ -261,6 +301,25 @@ impl Files {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_ca_file_is_read_in_any_encoding_or_its_format_is_named() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let file = dir.path().join("ca");
+        let read = |bytes: &[u8]| {
+            std::fs::write(&file, bytes).expect("it is writable");
+            certificates_in(&file).map(|all| all.len())
+        };
+        let pem = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        let marked = format!("\u{feff}{pem}");
+        let wide: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        let latin = [b"# gr\xf6\xdfe\n".as_slice(), pem.as_bytes()].concat();
+        for bytes in [marked.into_bytes(), wide, latin] {
+            assert_eq!(read(&bytes), Ok(1));
+        }
+        let der = read(&[0x30, 0x82, 0x01, 0x30, 0x30, 0x81, 0xe3, 0xa0]);
+        assert!(der.is_err_and(|why| why.contains("ca: it is DER")));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_file_is_read_again_and_a_bad_one_keeps_its_last_content() {

@@ -92,7 +92,13 @@ impl Tls {
             Some(declared) => (declared.clone(), String::new()),
             None => {
                 let loaded = self.files.loaded().await?;
-                let note = loaded.ca.as_ref().err().map(|why| format!("; {why}"));
+                if let Some(why) =
+                    loaded.cert_file_problem.as_ref().filter(|_| loaded.roots.is_empty())
+                {
+                    return Err(Delivery::later(why.clone()));
+                }
+                let problem = loaded.ca.as_ref().err().or(loaded.cert_file_problem.as_ref());
+                let note = problem.map(|why| format!("; {why}"));
                 (loaded.roots.clone(), note.unwrap_or_default())
             }
         };
