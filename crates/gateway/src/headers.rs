@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use axum::http::{HeaderMap, HeaderValue};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use holdfast_proto::metadata::{
     ABOUT_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA, GROUPS_METADATA,
     INDEX_METADATA, NOTE_METADATA,
@@ -25,6 +25,8 @@ pub(crate) const ROUTING: [(&str, &str); 3] = [
 pub(crate) const TIMEOUT: &str = "holdfast-timeout-ms";
 /// The longest deadline, in milliseconds.
 pub(crate) const MAX_TIMEOUT_MS: u64 = 300_000;
+/// The largest bearer token. It leaves room for other metadata within the API's 64 KiB.
+pub const MAX_TOKEN_BYTES: usize = 60 * 1024;
 /// Followed by the name of a field of `ChangeNote`.
 pub(crate) const NOTE_PREFIX: &str = "holdfast-note-";
 /// The response header with the id of a change.
@@ -45,6 +47,7 @@ pub(crate) fn apply<T>(
     headers: &HeaderMap,
     request: &mut tonic::Request<T>,
 ) -> Result<(), ApiError> {
+    check_token_size(headers)?;
     let (mut passed, mut note, mut timeout) = (HeaderMap::new(), Vec::new(), None);
     for (header, value) in headers {
         let name = header.as_str();
@@ -67,6 +70,20 @@ pub(crate) fn apply<T>(
         request.set_timeout(timeout);
     }
     Ok(())
+}
+
+/// The gRPC server would refuse a larger token without a status, which looks like an outage.
+fn check_token_size(headers: &HeaderMap) -> Result<(), ApiError> {
+    let size: usize = headers.get_all("authorization").iter().map(HeaderValue::len).sum();
+    if size <= "Bearer ".len() + MAX_TOKEN_BYTES {
+        return Ok(());
+    }
+    Err(ApiError::new(
+        StatusCode::UNAUTHORIZED,
+        "INVALID_TOKEN",
+        format!("the token is larger than {MAX_TOKEN_BYTES} bytes"),
+        "have the identity provider send only the groups that bindings use",
+    ))
 }
 
 fn deadline(value: &HeaderValue) -> Result<Duration, ApiError> {
@@ -139,7 +156,9 @@ mod tests {
         let headers = [("holdfast-group", "eu"), ("x-holdfast-actor", "ann"), ("cookie", "a=b")];
         let passed = metadata(&headers).expect("valid").into_headers();
         assert_eq!(passed.keys().collect::<Vec<_>>(), ["holdfast-group"]);
+        let large = format!("Bearer {}", "x".repeat(MAX_TOKEN_BYTES + 1));
         for (header, problem) in [
+            (("authorization", large.as_str()), "only the groups that bindings use"),
             (("holdfast-caller-bin", "CAE"), "there is no such header"),
             (("holdfast-note-reson", "x"), "ChangeNote has no such field"),
             (("holdfast-timeout-ms", "0"), "write 1 to 300000"),

@@ -23,6 +23,7 @@ mod weights;
 
 pub use call::Gateway;
 pub use error::error_response;
+pub use headers::MAX_TOKEN_BYTES;
 pub use methods::{PREFIX, is_event_stream};
 pub use openapi::{OPENAPI_PATH, openapi};
 pub use request::MAX_BODY_BYTES;

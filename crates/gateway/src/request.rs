@@ -19,6 +19,8 @@ use crate::{json, query, weights};
 pub const MAX_BODY_BYTES: usize = 2 * 1024 * 1024;
 /// The time for a body to arrive.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+/// Windows tools put it before UTF-8.
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 pub(crate) const IDEMPOTENCY_KEY: &str = "idempotency-key";
 pub(crate) const LAST_EVENT_ID: &str = "last-event-id";
 
@@ -32,15 +34,16 @@ pub(crate) async fn message(
 ) -> Result<DynamicMessage, ApiError> {
     let (input, query) = (method.rpc.input(), head.uri.query().unwrap_or_default());
     let body = collect(body).await?;
+    let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(&body[..]);
     let mut message = match head.method == Verb::GET {
         true if body.is_empty() => {
             query::message(input, url::form_urlencoded::parse(query.as_bytes()))?
         }
         true => return Err(ApiError::invalid("body", "GET takes query parameters; use POST")),
-        false if query.is_empty() => json::parse(input, &body)?,
+        false if query.is_empty() => json::parse(input, body)?,
         false => return Err(ApiError::invalid("query", "POST takes its fields in the body")),
     };
-    weights::fill(&mut message, &body);
+    weights::fill(&mut message, body);
     if let (Some(cursor), Some(last)) = (method.cursor(), head.headers.get(LAST_EVENT_ID)) {
         let last = last.to_str().ok().and_then(|text| text.parse().ok());
         let last =
@@ -142,7 +145,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_registration_without_a_weight_has_weight_one() {
-        let body = r#"{"endpoint":{"name":"a"}}"#;
+        let body = concat!("\u{feff}", r#"{"endpoint":{"name":"a"}}"#);
         let one = read(request("POST", "RegistryService/RegisterEndpoint", body)).await;
         let one: pb::RegisterEndpointRequest =
             one.expect("valid").transcode_to().expect("its type");
@@ -166,7 +169,10 @@ mod tests {
             ("POST", register, r#"{"endpoint":{"port":"x"}}"#, "endpoint.port: "),
             ("POST", register, r#"{"servce":"shop"}"#, "servce"),
             ("POST", register, "{} {}", "body: trailing characters"),
-            ("POST", register, "service=shop", "body: "),
+            ("POST", register, "service=shop", "body: it is a form"),
+            ("POST", register, "'{}'", "single quote"),
+            ("POST", register, "{\0}\0", "UTF-16"),
+            ("POST", register, r#"{"endpoint":{"name":"a","name":"b"}}"#, "more than once"),
             ("POST", register, &large, "REQUEST_TOO_LARGE"),
             ("POST", "ResourceService/ApplyResource", &deep, "recursion limit exceeded"),
             ("POST", "RegistryService/ApplyService?validate_only=true", "{}", "query: "),
