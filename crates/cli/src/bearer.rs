@@ -10,6 +10,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use holdfast_gateway::MAX_TOKEN_BYTES;
 use holdfast_host::SystemClock;
 use holdfast_notify::{Courier, Outbound};
 use holdfast_oidc::{Challenge, OidcError, Provider};
@@ -53,24 +54,42 @@ impl fmt::Debug for Bearer {
     }
 }
 
-/// Returns the token in `HOLDFAST_TOKEN`. Errors: no header can carry it.
+/// Returns the token in `HOLDFAST_TOKEN`. Errors: it is damaged or too large.
 ///
 /// Scripts also keep their token for `listen.calls` there, so beside a certificate it counts only
 /// if it has the form of a token for the API.
 pub(crate) fn token_from_environment(has_certificate: bool) -> Result<Option<String>, Failure> {
     let value = std::env::var_os(TOKEN_VARIABLE).unwrap_or_default();
-    let token = value.to_string_lossy().trim().to_owned();
-    let is_for_api = TOKEN_PREFIXES.iter().any(|prefix| token.starts_with(prefix));
-    if token.is_empty() || has_certificate && !is_for_api {
+    token_in(&value.to_string_lossy(), has_certificate)
+}
+
+fn token_in(value: &str, has_certificate: bool) -> Result<Option<String>, Failure> {
+    // Environment files and cmd.exe leave these around a value.
+    let token = value.trim_matches(|it: char| it.is_whitespace() || "\u{feff}\"'".contains(it));
+    let is_for_api = |text: &str| TOKEN_PREFIXES.iter().any(|prefix| text.starts_with(prefix));
+    // Ignoring a damaged token would run the command with the rights of the certificate.
+    let mut words = token.split(|it: char| !it.is_ascii_alphanumeric() && !"_-+/".contains(it));
+    let has_token = words.any(is_for_api);
+    if token.is_empty() || has_certificate && !has_token {
         return Ok(None);
     }
-    if !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+    if has_token && !is_for_api(token) || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
         return Err(Failure::usage(format!(
             "{TOKEN_VARIABLE} contains spaces or special characters"
         ))
-        .next("set it to the token alone, without the word Bearer"));
+        .next("set it to the token alone, without the word Bearer or other text"));
     }
-    Ok(Some(token))
+    check_token_size(token)?;
+    Ok(Some(token.to_owned()))
+}
+
+/// Errors: the token is too large for the API, which would refuse it without a reason.
+pub(crate) fn check_token_size(token: &str) -> Result<(), Failure> {
+    if token.len() <= MAX_TOKEN_BYTES {
+        return Ok(());
+    }
+    Err(Failure::new(Exit::Denied, format!("the token is larger than {MAX_TOKEN_BYTES} bytes"))
+        .next("have the identity provider send only the groups that bindings use"))
 }
 
 /// Returns a client of an identity provider, which uses the proxies of the environment.
@@ -180,6 +199,24 @@ async fn refreshed(logins: Logins, old: Login) -> Result<Login, Failure> {
     let token = token.ok_or_else(|| ended("your login has expired"))?;
     let tokens = provider(&login.provider).refresh(&login.provider.client(), token).await;
     login.tokens = tokens.map_err(|error| provider_failure("refresh your login", &error))?;
+    check_token_size(&login.tokens.id_token)?;
     logins.save(&login)?;
     Ok(login)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_damaged_token_never_falls_back_to_the_certificate() {
+        for value in ["hft_1_a\r", "\u{feff}hft_1_a", "\"hft_1_a\"", "'hft_1_a'"] {
+            assert_eq!(token_in(value, true).ok(), Some(Some("hft_1_a".to_owned())), "{value}");
+        }
+        let large = "eyJ".repeat(MAX_TOKEN_BYTES);
+        for value in ["Bearer hft_1_a", "TOKEN=hft_1_a", "\u{201c}eyJa.b.c", large.as_str()] {
+            assert!(token_in(value, true).is_err(), "{value:.20}");
+        }
+        assert_eq!(token_in("keyJar-for-calls", true).ok(), Some(None));
+    }
 }

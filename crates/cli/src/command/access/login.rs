@@ -9,7 +9,7 @@ use serde_json::json;
 use tonic::{Code, Response};
 
 use crate::bearer::logins::{Login, Logins, Target};
-use crate::bearer::{Bearer, provider, provider_failure, token_from_environment};
+use crate::bearer::{Bearer, check_token_size, provider, provider_failure, token_from_environment};
 use crate::client::{Client, cluster, rpc};
 use crate::context::{Connection, ContextTls, Security};
 use crate::failure::Failure;
@@ -30,6 +30,7 @@ pub(crate) async fn login(session: &Session) -> Outcome {
     };
     let challenge = ask_for_provider(&connect(anonymous.without_token())?).await?;
     let tokens = device_flow(&challenge).await?;
+    check_token_size(&tokens.id_token)?;
 
     let client = connect(anonymous.with_token(tokens.id_token.clone()))?;
     let question = pb::CheckAccessRequest { verb: "read".to_owned(), ..Default::default() };
