@@ -458,8 +458,8 @@ where
         need: Need,
         mut request: Request<Body>,
     ) -> BoxFuture<Response<Body>, S::Error> {
-        if let Some(Caller { actor, .. }) = request.extensions().get::<Caller>()
-            && let Err(refusal) = self.access.check_identity(actor, need, request.uri().path())
+        if let Some(caller) = request.extensions().get::<Caller>()
+            && let Err(refusal) = self.access.check_identity(caller, need, request.uri().path())
         {
             return Box::pin(async { Ok(Status::from(refusal).into_http()) });
         }

@@ -199,6 +199,10 @@ impl Declarations {
                 pb::CheckAccessResponse { allowed: true, binding, ..answer }
             }
             Err(Rejection::Denied { problem, next_step }) => {
+                let is_unbound =
+                    actor == call.caller.actor && view.rights.check_bound(&actor).is_err();
+                let problem =
+                    if is_unbound { call.caller.with_groups_note(problem) } else { problem };
                 let next_step = shown_step(&next_step).to_owned();
                 pb::CheckAccessResponse { problem, next_step, ..answer }
             }

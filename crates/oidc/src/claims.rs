@@ -7,6 +7,8 @@ use crate::error::{OidcError, quoted};
 
 /// The longest name of a user in bytes, which is that of an email address.
 const MAX_NAME: usize = 254;
+/// The most groups that a message lists.
+const LISTED_GROUPS: usize = 5;
 const EMAIL: &str = "email";
 
 /// The claims that identify a user. A dot separates the parts of a nested claim.
@@ -31,6 +33,8 @@ pub struct Identity {
     pub name: String,
     /// The user's groups, sorted.
     pub groups: Vec<String>,
+    /// What the token says about groups, which explains why no binding matches.
+    pub groups_note: String,
     /// When the token expires.
     pub expires_at: Timestamp,
 }
@@ -66,7 +70,28 @@ impl ClaimNames {
             strings(claim(claims, &self.groups)).map(Into::into).collect();
         groups.sort_unstable();
         groups.dedup();
-        Ok(Identity { name: name.to_owned(), groups, expires_at })
+        let groups_note = self.describe_groups(claims, &groups);
+        Ok(Identity { name: name.to_owned(), groups, groups_note, expires_at })
+    }
+
+    fn describe_groups(&self, claims: &Value, groups: &[String]) -> String {
+        let name = &self.groups;
+        if !groups.is_empty() {
+            let listed: Vec<String> =
+                groups.iter().take(LISTED_GROUPS).map(|it| quoted(it)).collect();
+            let more = match groups.len() - listed.len() {
+                0 => String::new(),
+                count => format!(" and {count} more"),
+            };
+            format!("the ID token has the groups {}{more}", listed.join(", "))
+        } else if !claims["_claim_names"][name].is_null() {
+            "the ID token has a reference in place of its groups, so the provider must send fewer"
+                .to_owned()
+        } else {
+            format!(
+                "the ID token has no groups in the claim {name:?}, which oidc.groups_claim selects"
+            )
+        }
     }
 }
 

@@ -49,7 +49,7 @@ pub fn random_secret() -> Result<String, OidcError> {
     Ok(BASE64URL_NOPAD.encode(&bytes))
 }
 
-fn sha256(text: &str) -> String {
+pub(crate) fn sha256(text: &str) -> String {
     BASE64URL_NOPAD.encode(digest(&SHA256, text.as_bytes()).as_ref())
 }
 

@@ -3,9 +3,12 @@
 use std::fmt;
 use std::time::Duration;
 
-use serde::Deserialize;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer};
+use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use crate::code_flow::{random_secret, sha256};
 use crate::error::OidcError;
 use crate::provider::{Provider, endpoint_url};
 use crate::tokens::{Client, Tokens, outcome, required};
@@ -27,8 +30,24 @@ pub struct DeviceAuthorization {
     verification_uri: String,
     verification_uri_complete: Option<String>,
     device_code: String,
-    expires_in: u64,
-    interval: Option<u64>,
+    expires_in: Seconds,
+    interval: Option<Seconds>,
+    /// The PKCE verifier, if the provider requires one.
+    #[serde(skip)]
+    verifier: Option<String>,
+}
+
+/// A duration, which some providers send as a string.
+#[derive(Clone, Copy)]
+struct Seconds(Duration);
+
+impl<'de> Deserialize<'de> for Seconds {
+    fn deserialize<D: Deserializer<'de>>(json: D) -> Result<Self, D::Error> {
+        let value = Value::deserialize(json)?;
+        let count: Option<u64> = value.as_u64().or_else(|| value.as_str()?.parse().ok());
+        let count = count.ok_or_else(|| D::Error::custom("expected a number of seconds"))?;
+        Ok(Self(Duration::from_secs(count.clamp(1, MAX_WAIT))))
+    }
 }
 
 impl fmt::Debug for DeviceAuthorization {
@@ -45,20 +64,38 @@ impl DeviceAuthorization {
 }
 
 impl Provider {
-    /// Starts a sign-in.
+    /// Starts a sign-in. RFC 8628 has no PKCE, so it is used only if the provider asks for it.
     pub async fn authorize_device(
         &self,
         client: &Client,
+    ) -> Result<DeviceAuthorization, OidcError> {
+        match self.request_device_code(client, None).await {
+            Err(error) if error.problem.contains("code_challenge") => {
+                self.request_device_code(client, Some(random_secret()?)).await
+            }
+            other => other,
+        }
+    }
+
+    async fn request_device_code(
+        &self,
+        client: &Client,
+        verifier: Option<String>,
     ) -> Result<DeviceAuthorization, OidcError> {
         let metadata = self.metadata().await?;
         let url = metadata.device_authorization_endpoint.as_deref();
         let url = required(url, "device authorization")?;
         let has_offline = metadata.scopes_supported.iter().any(|scope| scope == OFFLINE_ACCESS);
         let scope = client.scope(has_offline.then_some(OFFLINE_ACCESS));
-        let response = self.post(url, client, &[("scope", &scope)]).await?;
+        let challenge = verifier.as_deref().map(sha256);
+        let mut form = vec![("scope", scope.as_str())];
+        if let Some(challenge) = challenge.as_deref() {
+            form.extend([("code_challenge", challenge), ("code_challenge_method", "S256")]);
+        }
+        let response = self.post(url, client, &form).await?;
         let authorization: DeviceAuthorization = outcome(url, &response)??;
         endpoint_url(authorization.url())?;
-        Ok(authorization)
+        Ok(DeviceAuthorization { verifier, ..authorization })
     }
 
     /// Polls until the user approves or denies the sign-in, or it expires.
@@ -67,10 +104,11 @@ impl Provider {
         client: &Client,
         authorization: &DeviceAuthorization,
     ) -> Result<Tokens, OidcError> {
-        let seconds = |count: u64| Duration::from_secs(count.clamp(1, MAX_WAIT));
-        let deadline = Instant::now() + seconds(authorization.expires_in);
-        let mut interval = authorization.interval.map_or(POLL_INTERVAL, seconds);
-        let form = [("grant_type", GRANT_TYPE), ("device_code", &authorization.device_code)];
+        let deadline = Instant::now() + authorization.expires_in.0;
+        let mut interval = authorization.interval.map_or(POLL_INTERVAL, |seconds| seconds.0);
+        let mut form =
+            vec![("grant_type", GRANT_TYPE), ("device_code", authorization.device_code.as_str())];
+        form.extend(authorization.verifier.as_deref().map(|verifier| ("code_verifier", verifier)));
         loop {
             sleep(interval).await;
             let mut unavailable = None;

@@ -33,6 +33,8 @@ impl OidcError {
     pub(crate) fn unreachable(issuer: &str, why: &str) -> Self {
         let next_step = if why.contains("UnknownIssuer") {
             Self::TRUST_CA
+        } else if why.contains("SSL_CERT_FILE") {
+            "correct the file that SSL_CERT_FILE names"
         } else if why.contains("invalid peer certificate") {
             "correct the provider's certificate, and use a client certificate meanwhile"
         } else {
@@ -65,6 +67,7 @@ mod tests {
         for (why, advice) in [
             ("invalid peer certificate: UnknownIssuer; add its CA to outbound.ca", "add its CA"),
             ("invalid peer certificate: certificate expired", "correct the provider's"),
+            ("SSL_CERT_FILE: ca.der: it is DER", "correct the file"),
             ("it responded with status 502", "retry later"),
         ] {
             let error = OidcError::unreachable("https://id.test", why);

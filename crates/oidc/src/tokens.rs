@@ -142,9 +142,13 @@ impl Provider {
         client: &Client,
         form: &[(&str, &str)],
     ) -> Result<Result<Tokens, Refusal>, OidcError> {
+        let is_refresh = form.contains(&("grant_type", "refresh_token"));
         let metadata = self.metadata().await?;
         let url = required(metadata.token_endpoint.as_deref(), "token")?;
         match outcome(url, &self.post(url, client, form).await?)? {
+            Ok(TokenResponse { id_token: None, .. }) if is_refresh => {
+                Err(OidcError::invalid("the identity provider issues no ID token on a refresh"))
+            }
             Ok(response) => tokens_of(response, self.clock.now()).map(Ok),
             Err(refusal) => Ok(Err(refusal)),
         }

@@ -41,6 +41,10 @@ impl Provider {
         // Checked first, so that a token of another provider triggers no refresh of the keys.
         self.check_issuer(&unverified_claims(token)?)?;
         let claims = self.signed_claims(token, &header)?;
+        // Keycloak marks its access tokens in a claim instead of the header.
+        if claims["typ"] == "Bearer" {
+            return Err(not_an_id_token());
+        }
         check_audience(&claims, client_id)?;
         let expires_at = check_times(&claims, self.clock.now())?;
         if nonce.is_some_and(|nonce| claims["nonce"] != nonce) {
@@ -55,7 +59,9 @@ impl Provider {
             return Ok(());
         }
         let problem = format!("the token's issuer is {}, not {:?}", quoted(issuer), self.issuer);
-        Err(OidcError::invalid(problem))
+        let next_step = "use a token of this cluster's provider, or have \
+                         oidc.issuer match the token's issuer exactly";
+        Err(OidcError::new(problem, next_step))
     }
 
     fn signed_claims(&self, token: &str, header: &Header) -> Result<Value, OidcError> {
@@ -89,12 +95,16 @@ fn read_header(token: &str) -> Result<Header, OidcError> {
     })?;
     let kind = header.typ.as_deref().unwrap_or_default().to_ascii_lowercase();
     if header.crit.is_some() || OTHER_TYPES.iter().any(|other| kind.ends_with(other)) {
-        return Err(OidcError::new(
-            "the token is not a plain ID token",
-            "send the id_token of the provider's response, not the access token",
-        ));
+        return Err(not_an_id_token());
     }
     Ok(header)
+}
+
+fn not_an_id_token() -> OidcError {
+    OidcError::new(
+        "the token is not a plain ID token",
+        "send the id_token of the provider's response, not the access token",
+    )
 }
 
 /// Returns the claims of a token without checking its signature.
@@ -112,7 +122,10 @@ fn check_audience(claims: &Value, client_id: &str) -> Result<(), OidcError> {
             format!("the token was issued to the client {}, not {client_id:?}", quoted(party))
         }
         None if audience.len() > 1 => {
-            "the token has several audiences and does not name its client in azp".to_owned()
+            return Err(OidcError::new(
+                "the token has several audiences and does not name its client in azp",
+                "have the identity provider add the claim azp, or remove the other audiences",
+            ));
         }
         _ => return Ok(()),
     };

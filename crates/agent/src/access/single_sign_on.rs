@@ -75,7 +75,11 @@ impl IdentityProvider for SingleSignOn {
             next_step: "use a client certificate until it is".to_owned(),
             temporary: false,
         })?;
-        Ok(VerifiedIdentity { actor, expires_at: identity.expires_at })
+        Ok(VerifiedIdentity {
+            actor,
+            groups_note: identity.groups_note,
+            expires_at: identity.expires_at,
+        })
     }
 
     fn challenge(&self) -> &str {

@@ -1,11 +1,12 @@
 //! Checks of a caller's identity that apply to every method, whatever permission it needs.
 
-use holdfast_state::Actor;
+use holdfast_state::{Actor, Rejection};
 use holdfast_types::logic_version::{API_TOKENS, SINGLE_SIGN_ON};
 use tonic::Code;
 
 use super::{Access, Need, PACKAGE};
 use crate::server::bearer::recheck_api_token;
+use crate::server::caller::Caller;
 use crate::server::refusal::Refusal;
 
 /// The one method that a signed-in user may call without any binding.
@@ -16,10 +17,11 @@ impl Access {
     /// region group cannot judge such callers yet.
     pub(super) fn check_identity(
         &self,
-        actor: &Actor,
+        caller: &Caller,
         need: Need,
         path: &str,
     ) -> Result<(), Refusal> {
+        let actor = &caller.actor;
         // A region's `apply` does not know the tokens, and the global view may just have advanced.
         if self.heir.is_some() {
             recheck_api_token(self.judge(), actor)?;
@@ -27,7 +29,12 @@ impl Access {
         }
         let needs_binding = path.strip_prefix(PACKAGE).is_some_and(|name| name != CHECK_ACCESS);
         if need == Need::Judged && needs_binding && actor.is_single_sign_on() {
-            self.rights_of(actor).check_bound(actor)?;
+            self.rights_of(actor).check_bound(actor).map_err(|denial| match denial {
+                Rejection::Denied { problem, next_step } => {
+                    Rejection::Denied { problem: caller.with_groups_note(problem), next_step }
+                }
+                other => other,
+            })?;
         }
         Ok(())
     }

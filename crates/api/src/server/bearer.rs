@@ -43,6 +43,8 @@ pub trait IdentityProvider: Send + Sync + fmt::Debug {
 pub struct VerifiedIdentity {
     /// The user, who must be a person.
     pub actor: Actor,
+    /// What the token says about groups, which explains why no binding matches.
+    pub groups_note: String,
     /// Expiry of the token, at which open streams end.
     pub expires_at: Timestamp,
 }
@@ -179,8 +181,14 @@ fn in_force<T>(
 
 fn signed_in(provider: &dyn IdentityProvider, token: &str) -> Result<Caller, Refusal> {
     match provider.verify(token) {
-        Ok(VerifiedIdentity { actor, expires_at }) if actor.kind == ActorKind::Person => {
-            Ok(Caller { expires_at: Some(expires_at), ..Caller::new(actor) })
+        Ok(VerifiedIdentity { actor, groups_note, expires_at })
+            if actor.kind == ActorKind::Person =>
+        {
+            Ok(Caller {
+                expires_at: Some(expires_at),
+                groups_note: Some(groups_note.into()),
+                ..Caller::new(actor)
+            })
         }
         Ok(_) => Err(invalid("the ID token does not name a user", "run `holdfast login`")),
         Err(InvalidToken { problem, next_step, temporary: false }) => {

@@ -57,6 +57,8 @@ pub(crate) struct Caller {
     pub(crate) scope: Option<holdfast_state::access::rbac::ReadScope>,
     /// Expiry of the caller's ID token, if it sent one.
     pub(crate) expires_at: Option<Timestamp>,
+    /// What the caller's ID token says about groups, if it sent one.
+    pub(crate) groups_note: Option<Arc<str>>,
 }
 
 impl Caller {
@@ -64,7 +66,21 @@ impl Caller {
     pub(crate) fn new(actor: Actor) -> Self {
         let (kind, name) = (actor.kind, actor.name.clone());
         let client = Identity { kind, name, groups: Vec::new(), cluster: None }.to_string();
-        Self { actor, client: client.as_str().into(), scope: None, expires_at: None }
+        Self {
+            actor,
+            client: client.as_str().into(),
+            scope: None,
+            expires_at: None,
+            groups_note: None,
+        }
+    }
+
+    /// Adds the groups of the ID token to the problem of a user whom no binding names.
+    pub(crate) fn with_groups_note(&self, problem: String) -> String {
+        match &self.groups_note {
+            Some(note) => format!("{problem} ({note})"),
+            None => problem,
+        }
     }
 
     /// Returns `true` if the caller was authenticated by a bearer token.
@@ -219,7 +235,7 @@ impl CallerAdmission {
             Code::Unauthenticated,
             "CERTIFICATE_REVOKED",
             format!("certificate {} of {} is revoked", facts.serial, facts.holder),
-            "get a new one with `holdfast ca renew`",
+            "ask an admin for a new one, which `holdfast ca renew NAME --new-key` issues",
         ))
     }
 

@@ -37,7 +37,11 @@ impl IdentityProvider for Provider {
                 return Err(InvalidToken { problem, next_step, temporary: true });
             }
         };
-        Ok(VerifiedIdentity { actor: Actor::single_sign_on(name, &[]), expires_at })
+        Ok(VerifiedIdentity {
+            actor: Actor::single_sign_on(name, &[]),
+            groups_note: "it has no groups".into(),
+            expires_at,
+        })
     }
 
     fn challenge(&self) -> &'static str {
@@ -278,7 +282,9 @@ async fn an_id_token_needs_a_binding_and_its_streams_end_with_it() {
     let mut cluster = pb::cluster_service_client::ClusterServiceClient::new(channel);
     let unbound =
         cluster.get_cluster(bearing("ada.valid.jwt", pb::GetClusterRequest::default())).await;
-    assert_eq!(unbound.expect_err("no binding names her").code(), Code::PermissionDenied);
+    let unbound = unbound.expect_err("no binding names her");
+    assert_eq!(unbound.code(), Code::PermissionDenied);
+    assert!(unbound.message().contains("their groups (it has no groups)"), "{unbound}");
     agent.bind("ada", "viewer", "user:oidc:ada").await;
     assert_eq!(agent.services("ada.valid.jwt").await.expect("she is bound").len(), 2);
     let ended = end_of(agent.watch("ada.ending.jwt").await).await;

@@ -67,14 +67,31 @@ async fn a_refresh_keeps_the_refresh_token_unless_the_provider_rotates_it() {
         (json!({ "id_token": token }), Ok("old")),
         (json!({ "id_token": token, "refresh_token": "new" }), Ok("new")),
         (json!({ "error": "invalid_grant" }), Err("sign in again")),
-        (
-            json!({ "access_token": "a" }),
-            Err("allow the scope openid for the client, and sign in again"),
-        ),
+        (json!({ "access_token": "a" }), Err("sign in again")),
     ] {
         fixture.script().responses.push_back(response);
         let tokens = fixture.provider.refresh(&client, "old").await;
         let got = tokens.as_ref().map(|tokens| tokens.refresh_token.as_deref().unwrap_or_default());
         assert_eq!(got.map_err(|error| &*error.next_step), expected);
     }
+}
+
+#[tokio::test]
+async fn the_device_flow_uses_pkce_on_demand_and_reads_numbers_in_strings() {
+    let (fixture, client) = (Fixture::start().await, client(None));
+    let token = fixture.token(&json!({}));
+    fixture.script().responses.extend([
+        json!({ "error": "invalid_request", "error_description": "Missing code_challenge_method" }),
+        json!({
+            "device_code": "d", "user_code": "ABCD", "verification_uri": "https://id.test/device",
+            "expires_in": "600", "interval": "1",
+        }),
+        json!({ "id_token": token }),
+    ]);
+    let authorization = fixture.provider.authorize_device(&client).await.expect("a code");
+    fixture.provider.await_approval(&client, &authorization).await.expect("approved");
+    let forms = fixture.script().forms.clone();
+    let challenge = digest(&SHA256, forms[2]["code_verifier"].as_bytes());
+    assert_eq!(BASE64URL_NOPAD.encode(challenge.as_ref()), forms[1]["code_challenge"]);
+    assert_eq!(forms[1]["code_challenge_method"], "S256");
 }

@@ -25,6 +25,7 @@ async fn claims_decide_whether_a_signed_token_is_accepted() {
         (json!({ "aud": null }), "audience is \"\""),
         (json!({ "aud": ["other", CLIENT] }), "several audiences"),
         (json!({ "azp": "other" }), "issued to the client \"other\""),
+        (json!({ "typ": "Bearer" }), "not a plain ID token"),
         (json!({ "exp": NOW }), "expired at 2026-11-18"),
         (json!({ "exp": null }), "has no expiry"),
         (json!({ "exp": -1 }), "has no expiry"),
@@ -149,4 +150,18 @@ fn a_challenge_is_parsed_as_it_was_written() {
     let challenge = Challenge { issuer, client_id: CLIENT.into(), scopes };
     assert_eq!(Challenge::parse(&challenge.to_string()), Some(challenge));
     assert_eq!(Challenge::parse("Bearer"), None);
+}
+
+#[tokio::test]
+async fn an_identity_describes_the_groups_of_its_token() {
+    let fixture = Fixture::start().await;
+    for (changes, note) in [
+        (json!({ "groups": "sre,dev" }), "the groups \"sre,dev\""),
+        (json!({ "groups": ["a", "b", "c", "d", "e", "f"] }), "\"e\" and 1 more"),
+        (json!({ "groups": null }), "no groups in the claim \"groups\""),
+        (json!({ "groups": null, "_claim_names": { "groups": "src1" } }), "a reference"),
+    ] {
+        let identity = fixture.verify(&fixture.token(&changes)).expect("it is valid");
+        assert!(identity.groups_note.contains(note), "{identity:?}");
+    }
 }
