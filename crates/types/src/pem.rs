@@ -20,6 +20,7 @@ const DER_CERTIFICATE: &str =
     "it is DER; convert it to PEM: openssl x509 -inform DER -in FILE -out FILE.pem";
 const DER_KEY: &str =
     "it is DER; convert it to PEM: openssl pkey -inform DER -in FILE -out FILE.pem";
+const UTF16: &str = "it is UTF-16; save the file as UTF-8";
 const PKCS12: &str =
     "it is PKCS#12; convert it to PEM: openssl pkcs12 -nodes -in FILE -out FILE.pem";
 
@@ -68,8 +69,9 @@ fn hindrance(pem: &[u8], labels: &[&str]) -> Option<&'static str> {
 
 /// Returns what a file in a binary format is, and how to convert it.
 fn why_binary(bytes: &[u8]) -> Option<&'static str> {
-    // All begin with a sequence, whose length has one to four bytes.
+    // DER and PKCS#12 begin with a sequence, whose length has one to four bytes.
     let content = match bytes {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => return Some(UTF16),
         [0x30, 0x81, _, rest @ ..]
         | [0x30, 0x82, _, _, rest @ ..]
         | [0x30, 0x83, _, _, _, rest @ ..]
@@ -117,6 +119,11 @@ mod tests {
 
     fn section(label: &str) -> String {
         format!("{BEGIN}{label}-----\n{SECRET}\n{END}{label}-----\n")
+    }
+
+    #[test]
+    fn utf16_is_named() {
+        assert_eq!(why_no_certificate(b"\xff\xfe-\0-\0"), UTF16);
     }
 
     #[test]

@@ -177,11 +177,16 @@ impl ApprovalRequest {
 
     /// Returns `true` if the actor is the requester, and so may see and withdraw the request.
     ///
-    /// A token must have sent the request, or have a scope that allows the change.
+    /// A token must have sent the request, or have a scope that allows the change. The creator of
+    /// the requesting token counts as the requester too.
     pub fn is_from(&self, actor: &Actor) -> bool {
         let token_of = |actor: &Actor| actor.token.as_ref().map(|token| token.id);
-        self.is_by_holder(actor)
-            && (token_of(actor) == token_of(&self.requester) || self.permission.is_in_scope(actor))
+        let is_issuer = actor.token.is_none()
+            && self.requester.token.as_ref().is_some_and(|token| token.issuer == actor.subject());
+        is_issuer
+            || self.is_by_holder(actor)
+                && (token_of(actor) == token_of(&self.requester)
+                    || self.permission.is_in_scope(actor))
     }
 
     /// Returns `true` if the actor has the requester's identity, under whichever credential.
