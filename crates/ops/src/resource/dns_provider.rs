@@ -271,7 +271,7 @@ impl DnsProvider {
 
 /// Returns what is wrong with the text of a key, without quoting it.
 fn text_problem(text: &str) -> Option<String> {
-    const SET: &str = "write ${NAME}, and pass the value with `holdfast apply --set NAME=VALUE`";
+    const SET: &str = "write a variable, and pass its value with `holdfast apply --set NAME=VALUE`";
     if text.starts_with("file:") || text.starts_with("env:") {
         return Some(format!("a manifest reads neither files nor the environment; {SET}"));
     }
