@@ -132,11 +132,13 @@ fn difference<'a>(one: &'a Option<pb::Selection>, other: &Option<pb::Selection>)
     only.map(|one| one.endpoint.as_str()).collect()
 }
 
-/// The endpoints that last left the answer before a record, as IPv6 does while its failover waits.
+/// The failed endpoints that last left the answer, as IPv6 does while its failover waits.
 fn withdrawn<'a>(record: &pb::AuditRecord, earlier: &'a [pb::AuditRecord]) -> Vec<&'a str> {
     let changes = earlier.iter().rev().filter(|one| one.index < record.index).filter_map(failover);
+    // A failback removes healthy endpoints, which may fail later without affecting the answer.
+    let changes = changes.filter(|change| change.cause() != pb::Cause::Recovered);
     let mut left = changes.map(|change| difference(&change.before, &change.after));
-    left.find(|names| !names.is_empty()).unwrap_or_default()
+    left.find(|names| failures(names, earlier).is_some()).unwrap_or_default()
 }
 
 /// Those of the endpoints that were down, with their errors.

@@ -252,16 +252,39 @@ fn another_order_of_the_same_endpoints_is_no_failover() {
     assert!(super::failovers::failover(&failed(1, &["e4", "e6"], &["e4"])).is_some());
 }
 
-#[test]
-fn a_held_failover_of_ipv6_names_the_endpoint_that_was_withdrawn() {
+/// The record of an endpoint that failed check `web`.
+fn went_down(index: u64, endpoint: &str) -> pb::AuditRecord {
     let down = Event::VerdictChanged(pb::VerdictChanged {
-        endpoint: "e6".into(),
+        endpoint: endpoint.into(),
         check: "web".into(),
         after: pb::Verdict::Down as i32,
         ..Default::default()
     });
     let event = Some(pb::Event { event: Some(down) });
-    let down = pb::AuditRecord { index: 1, event, ..Default::default() };
+    pb::AuditRecord { index, event, ..Default::default() }
+}
+
+#[test]
+fn a_held_failover_of_ipv6_ignores_endpoints_that_left_while_healthy() {
+    let mut failback = failed(3, &["u4"], &["x4"]);
+    if let Some(pb::Event { event: Some(Event::SelectionChanged(change)) }) = &mut failback.event {
+        change.cause = pb::Cause::Recovered as i32;
+    }
+    let records = [
+        went_down(1, "e6"),
+        failed(1, &["e6", "u4"], &["u4"]),
+        failback,
+        went_down(4, "u4"),
+        failed(5, &["x4"], &["e4"]),
+        failed(6, &["e4"], &["e4", "u6"]),
+    ];
+    let text = super::failovers::describe(&records[5], &records, 0).expect("a failover");
+    assert!(text.ends_with(": e6 failed check web"), "{text}");
+}
+
+#[test]
+fn a_held_failover_of_ipv6_names_the_endpoint_that_was_withdrawn() {
+    let down = went_down(1, "e6");
     let records = [down, failed(1, &["e4", "e6"], &["e4"]), failed(2, &["e4"], &["e4", "u6"])];
     let text = super::failovers::describe(&records[2], &records, 0).expect("a failover");
     assert!(text.ends_with(": e6 failed check web"), "{text}");
