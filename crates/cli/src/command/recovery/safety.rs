@@ -96,16 +96,22 @@ pub(crate) async fn approve(args: ApproveArgs, session: &Session) -> Outcome {
     };
     let status = rpc!(client.call("read the status"), status.get_status(message)).await;
     let (name, lines) = (service.to_string(), status.map(|it| it.services).unwrap_or_default());
-    let family = lines.into_iter().find(|line| line.id == name).and_then(|line| line.family);
-    let text =
-        format!("{} (index {})", approved(&name, to.as_str(), family.as_ref()), answer.index);
+    let line = lines.into_iter().find(|line| line.id == name).unwrap_or_default();
+    let text = format!("{} (index {})", approved(&name, to.as_str(), &line), answer.index);
     session.finish(&Page::line(json::of(&answer), text))
 }
 
-/// Describes an approved failover or failback; `family` is the separate answer that resulted.
-fn approved(service: &str, to: &str, family: Option<&pb::FamilyAnswer>) -> String {
-    let alone = family.filter(|it| it.pool.as_deref() == Some(to));
-    let clients = alone.map(|it| format!(" for {} clients", crate::humanize::family(it.family)));
+/// Describes an approved failover or failback; `line` is the status that resulted.
+fn approved(service: &str, to: &str, line: &pb::ServiceLine) -> String {
+    let alone = line.family.as_ref().and_then(|separate| match separate.family() {
+        _ if separate.pool.as_deref() == Some(to) => Some(separate.family),
+        _ if line.active.as_deref() != Some(to) => None,
+        // The active pool answers only the family that has no separate answer.
+        pb::AddressFamily::Ipv4 => Some(pb::AddressFamily::Ipv6 as i32),
+        pb::AddressFamily::Ipv6 => Some(pb::AddressFamily::Ipv4 as i32),
+        pb::AddressFamily::Unspecified => None,
+    });
+    let clients = alone.map(|family| format!(" for {} clients", crate::humanize::family(family)));
     format!("approved the move of {service} to pool {to}{}", clients.unwrap_or_default())
 }
 
@@ -185,10 +191,21 @@ mod tests {
 
     #[test]
     fn an_approval_names_the_family_that_has_moved_alone() {
-        let (family, pool) = (pb::AddressFamily::Ipv6 as i32, Some("us".to_owned()));
-        let ipv6 = pb::FamilyAnswer { family, pool, ..Default::default() };
-        let text = |to| approved("shop", to, Some(&ipv6));
-        assert_eq!(text("us"), "approved the move of shop to pool us for IPv6 clients");
-        assert_eq!(text("eu"), "approved the move of shop to pool eu");
+        let text = |separate: Option<pb::AddressFamily>, to: &str| {
+            let family = separate.map(|it| pb::FamilyAnswer {
+                family: it as i32,
+                pool: Some("us".to_owned()),
+                ..Default::default()
+            });
+            let line =
+                pb::ServiceLine { active: Some("eu".to_owned()), family, ..Default::default() };
+            approved("shop", to, &line)
+        };
+        let (ipv4, ipv6) = (Some(pb::AddressFamily::Ipv4), Some(pb::AddressFamily::Ipv6));
+        assert_eq!(text(ipv6, "us"), "approved the move of shop to pool us for IPv6 clients");
+        assert_eq!(text(ipv4, "eu"), "approved the move of shop to pool eu for IPv6 clients");
+        assert_eq!(text(ipv6, "eu"), "approved the move of shop to pool eu for IPv4 clients");
+        assert_eq!(text(ipv6, "ap"), "approved the move of shop to pool ap");
+        assert_eq!(text(None, "eu"), "approved the move of shop to pool eu");
     }
 }
