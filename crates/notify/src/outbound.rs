@@ -319,6 +319,8 @@ mod tests {
         }
         let der = read(&[0x30, 0x82, 0x01, 0x30, 0x30, 0x81, 0xe3, 0xa0]);
         assert!(der.is_err_and(|why| why.contains("ca: it is DER")));
+        let indented = read(format!("  {}", pem.replace('\n', "\n  ")).as_bytes());
+        assert!(indented.is_err_and(|why| why.contains("ca: the PEM is indented")));
     }
 
     #[tokio::test(start_paused = true)]

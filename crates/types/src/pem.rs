@@ -104,9 +104,10 @@ fn is_joined(line: &str) -> bool {
     begins || line.split_once(END).is_some_and(|(before, _)| has_text(before))
 }
 
-/// Returns `true` if blanks stand before a section, which readers then pass over.
+/// Returns `true` if blanks stand before the first or last line of a section, which readers then
+/// miss. In a text that was trimmed, only the last line shows it.
 fn is_indented(line: &str) -> bool {
-    line.starts_with([' ', '\t']) && line.trim_start().starts_with(BEGIN)
+    line.starts_with([' ', '\t']) && [BEGIN, END].iter().any(|it| line.trim_start().starts_with(it))
 }
 
 #[cfg(test)]
@@ -144,6 +145,7 @@ mod tests {
             (&*format!("{certificate}{}", key.replace('\n', "\\n")), ONE_LINE, ONE_LINE),
             (&*format!("{}{key}", certificate.trim_end()), ONE_LINE, ONE_LINE),
             (&*format!("  {key}"), INDENTED, INDENTED),
+            (&*certificate.replace('\n', "\n  "), INDENTED, INDENTED),
             (&*section("ENCRYPTED PRIVATE KEY"), NO_CERTIFICATE, ENCRYPTED),
             (&*legacy, NO_CERTIFICATE, ENCRYPTED),
             (&*format!("{certificate}{legacy}"), ENCRYPTED, ENCRYPTED),
