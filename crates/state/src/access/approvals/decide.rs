@@ -8,7 +8,7 @@ use core::mem::take;
 use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_types::spec::spec_error;
 
-use super::request::REQUESTER_REVOKED;
+use super::request::{MADE_AS_EMERGENCY, REQUESTER_REVOKED};
 use super::{Approval, ApprovalDecision, ApprovalRequest, ApprovalStatus, HeldChange};
 use crate::State;
 use crate::log::command::{Entry, Rejection, Reply};
@@ -128,6 +128,10 @@ fn cannot_decide(request: &ApprovalRequest) -> Rejection {
                 "check that {} sent it, and have it requested again with a valid certificate",
                 request.requester.name
             ),
+        ),
+        ApprovalStatus::Outdated if request.comment == MADE_AS_EMERGENCY => (
+            format!("is outdated: {MADE_AS_EMERGENCY}"),
+            "review that change, which `holdfast approval list` shows".into(),
         ),
         ApprovalStatus::Outdated => {
             (format!("is outdated: {subject}, or something it depends on, has changed"), again())

@@ -25,6 +25,8 @@ use crate::validate::{check_order, check_revision};
 
 /// The comment of a request that a revocation has closed.
 pub(super) const REQUESTER_REVOKED: &str = "a certificate of its requester was revoked";
+/// The comment of a request that an emergency change has closed.
+pub(super) const MADE_AS_EMERGENCY: &str = "its requester has made the change as an emergency";
 
 impl State {
     /// Handles an authorized command that a policy covers. Errors: it waits for an approval, or
@@ -59,6 +61,12 @@ impl State {
             return Err(Rejection::InvalidSpec(spec_error("emergency", problem)));
         }
         let reply = self.execute_authorized(work)?;
+        // An approval would make the change a second time. Summaries leave out the reason.
+        self.outdate_pending(work, MADE_AS_EMERGENCY, |_, other, held| {
+            other.is_by_holder(&request.requester)
+                && (other.summary == request.summary
+                    || held.command.change() == entry.command.change())
+        });
         let (status, due_at) = (ApprovalStatus::Unreviewed, at + Approval::REVIEW_WITHIN);
         let request = ApprovalRequest { reason, due_at, status, ..request };
         let all = self.data.approvals.values();

@@ -179,6 +179,22 @@ fn a_pending_change_survives_a_restore() {
 }
 
 #[test]
+fn an_emergency_closes_the_same_request_of_its_user_and_no_other() {
+    let mut state = guarded();
+    let [same, reworded, other] =
+        [pin("test"), pin("other words"), start()].map(|command| request(&mut state, command));
+    let urgent = || pin("test").noted(Note { emergency: "fire".into(), ..Note::default() });
+    send(&mut state, "cid", urgent()).expect("it acts at once");
+    assert_eq!(state.data.approvals[&same].request.status, ApprovalStatus::Pending);
+    send(&mut state, "ann", urgent()).expect("it acts at once");
+    for id in [same, reworded] {
+        let refusal = approve(&mut state, id).expect_err("the change was made");
+        assert!(refusal.to_string().contains("made the change as an emergency"), "{refusal}");
+    }
+    assert_eq!(state.data.approvals[&other].request.status, ApprovalStatus::Pending);
+}
+
+#[test]
 fn requests_are_bounded_and_an_emergency_always_has_room() {
     let mut state = guarded();
     for number in 0..Approval::MOST_OF_ONE {
@@ -193,7 +209,7 @@ fn requests_are_bounded_and_an_emergency_always_has_room() {
     assert_eq!(refusal.map_err(|why| why.reason()), Err("LIMIT_REACHED"));
     for number in 0..=Approval::MOST {
         let note = Note { emergency: "fire".into(), ..Note::default() };
-        send(&mut state, "ann", pin(number).noted(note)).expect("it acts at once");
+        send(&mut state, "cid", pin(number).noted(note)).expect("it acts at once");
     }
     assert_eq!(state.data.approvals.len(), Approval::MOST_OF_ONE + Approval::MOST);
     for id in state.data.approvals.keys().copied().collect::<Vec<_>>() {
