@@ -14,7 +14,7 @@ mod situation;
 pub use change::{
     Change, FAILOVER_REASON, Goal, RETURN_PIN, Step, drain, failback, failover, undrain,
 };
-pub use execute::{Incomplete, Options, Transport, execute, has_switched};
+pub use execute::{Incomplete, Options, Transport, execute, further_steps, has_switched};
 pub use outcome::{predict, verify};
 pub use records::{DnsChange, derived};
 pub use scope::Scope;

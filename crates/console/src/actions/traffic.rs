@@ -150,7 +150,12 @@ fn explain(incomplete: Incomplete<Problem>, steps: &[Step]) -> Problem {
     let mut sentences = vec![error.message.clone()];
     sentences.extend(steps[..done].iter().map(|step| format!("Already done: {step}")));
     if must_repeat {
-        sentences.push("Once it is approved, repeat this change for the remaining steps".into());
+        let remaining: Vec<String> = steps.iter().skip(done + 1).map(Step::to_string).collect();
+        sentences.push(format!(
+            "Once it is approved, repeat this change for the remaining steps, each of which may \
+             need its own approval: {}",
+            remaining.join("; ")
+        ));
     }
     Problem { message: sentences.join(". "), ..error }
 }
@@ -266,11 +271,13 @@ mod tests {
     fn a_held_change_names_what_is_done_and_that_steps_remain() {
         let held =
             |id: u64| Problem { approval: Some(id), ..Problem::invalid(format!("{id} waits")) };
-        let steps = [Step::Switchover("us".parse().expect("a pool's name"))];
+        let steps =
+            ["us", "eu", "ap"].map(|pool| Step::Switchover(pool.parse().expect("a pool's name")));
         let incomplete = Incomplete { error: held(4), done: 1, must_repeat: true };
         let problem = explain(incomplete, &steps);
         assert_eq!(problem.approval, Some(4));
         let start = "4 waits. Already done: switch the writer over to pool us. Once it is";
         assert!(problem.message.starts_with(start), "{}", problem.message);
+        assert!(problem.message.ends_with("approval: switch the writer over to pool ap"));
     }
 }

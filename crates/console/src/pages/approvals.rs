@@ -1,5 +1,6 @@
 //! Changes that wait for a second person, and emergency changes that wait for their review.
 
+use holdfast_present::traffic::further_steps;
 use holdfast_wire::pb::v1 as pb;
 use pb::ApprovalStatus as Status;
 use tonic::Code;
@@ -104,5 +105,5 @@ pub(crate) fn details(visit: &Visit<'_>, entry: &pb::ApprovalEntry) -> Vec<Part>
             request.id
         ))
     });
-    [facts].into_iter().chain(diff).collect()
+    [facts].into_iter().chain(diff).chain(further_steps(&request).map(Part::warning)).collect()
 }

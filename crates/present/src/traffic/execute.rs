@@ -99,6 +99,15 @@ pub async fn execute<T: Transport>(
     Err(Incomplete { error, done: change.steps.len(), must_repeat: false })
 }
 
+/// Returns the note for an approver whose request is one step of a failover.
+pub fn further_steps(request: &pb::ApprovalRequest) -> Option<&'static str> {
+    let note = "This request is one step of a failover, and further steps may follow. If so, \
+                traffic reaches the named pool only after the requester repeats the failover, and \
+                each step may need its own approval.";
+    let is_pending = request.status() == pb::ApprovalStatus::Pending;
+    (is_pending && request.reason.starts_with(super::FAILOVER_REASON)).then_some(note)
+}
+
 /// Returns `true` once the pool's endpoint accepts writes. Errors: the switchover was rejected or replaced.
 pub fn has_switched(
     id: &ServiceId,
@@ -364,5 +373,16 @@ mod tests {
         assert_eq!(state("us", "", ""), Ok(true));
         let refusal = state("eu", "", "").expect_err("eu stays");
         assert_eq!(refusal.message, "cannot switch db over to pool us: another change replaced it");
+    }
+
+    #[test]
+    fn only_a_pending_step_of_a_failover_mentions_further_steps() {
+        let has_note = |status: pb::ApprovalStatus, reason: &str| {
+            let (status, reason) = (status.into(), reason.to_owned());
+            further_steps(&pb::ApprovalRequest { status, reason, ..<_>::default() }).is_some()
+        };
+        assert!(has_note(pb::ApprovalStatus::Pending, "manual failover to pool ap: slow"));
+        assert!(!has_note(pb::ApprovalStatus::Approved, "manual failover to pool ap: slow"));
+        assert!(!has_note(pb::ApprovalStatus::Pending, "a new disk"));
     }
 }

@@ -1,5 +1,6 @@
 //! `holdfast approval list | show | approve | reject | review`: changes that need a second person.
 
+use holdfast_present::traffic::further_steps;
 use holdfast_state::access::approvals::ApprovalStatus;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -155,6 +156,7 @@ fn facts(request: &pb::ApprovalRequest) -> Vec<String> {
         (due, humanize::moment(request.due_at_ms)),
         ("reviewer", request.reviewer.clone()),
         ("comment", request.comment.clone()),
+        ("note", further_steps(request).unwrap_or_default().to_owned()),
         ("change", request.summary.clone()),
     ];
     let known = facts.into_iter().filter(|(title, text)| !title.is_empty() && !text.is_empty());

@@ -34,6 +34,8 @@ pub(super) async fn run(
     result.map_err(|Incomplete { mut error, done, must_repeat }| {
         if must_repeat {
             error = error.also("once it is approved, repeat the command for the remaining steps");
+            let remaining = change.steps.iter().skip(done + 1);
+            error = remaining.fold(error, |error, step| error.fact("then:", step.to_string()));
         }
         change.steps[..done].iter().fold(error, |error, step| error.fact("done:", step.to_string()))
     })
