@@ -47,6 +47,14 @@ impl Pulse {
         age(&self.cluster).into_iter().chain(regions).collect()
     }
 
+    /// Returns `true` if a region group has a quorum; for any other name, if all groups have one.
+    pub(crate) fn is_current(&self, group: &str) -> bool {
+        match self.regions.iter().find(|(name, _)| name == group) {
+            Some((_, seen)) => seen.as_ref().is_ok_and(|seen| seen.quorum),
+            None => self.doubts().is_empty(),
+        }
+    }
+
     /// Returns a text that changes whenever a page may have changed.
     pub(crate) fn version(&self) -> String {
         let groups = self.regions.iter().flat_map(|(_, seen)| seen).chain([&self.cluster]);

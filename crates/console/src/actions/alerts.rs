@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use holdfast_ops::alert::{AlertKey, Labels, Matcher, mutes};
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec, Silence};
 use holdfast_present::humanize;
-use holdfast_types::Timestamp;
 use holdfast_types::time::Moment;
+use holdfast_types::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
@@ -14,6 +14,7 @@ use super::{Action, Plan, duration, lasting, reason, request_id};
 use crate::api::{Problem, STALE, rpc};
 use crate::command::CommandLine;
 use crate::pages::{alert_link, labels_of};
+use crate::query::Query;
 use crate::view::{Field, Part, time};
 use crate::visit::Visit;
 
@@ -53,22 +54,26 @@ pub(super) async fn acknowledge(visit: &Visit<'_>, withdraw: bool) -> Result<Act
     })
 }
 
+/// Returns the labels that a form gives, or else those of its service.
+fn labels(form: &Query) -> String {
+    match (form.get("match"), form.get("service").parse::<ServiceId>()) {
+        ("", Ok(id)) => format!("namespace={}; service={}", id.namespace(), id.name()),
+        (given, _) => given.to_owned(),
+    }
+}
+
 pub(super) async fn silence(visit: &Visit<'_>) -> Action {
-    let form = &visit.query;
+    let (form, labels) = (&visit.query, labels(&visit.query));
     let default = format!("silence-{}", time::of_day(visit.now_ms).replace(':', ""));
     let fields = vec![
-        Field::new(
-            "match",
-            "Alert labels, such as service=shop; severity=warning",
-            form.get("match"),
-        )
-        .required(),
+        Field::new("match", "Alert labels, such as service=shop; severity=warning", &labels)
+            .required(),
         Field::new("name", "Name of the silence", form.or("name", &default)).required(),
         lasting(form, "30m"),
         reason(form).required(),
     ];
     let matchers: Vec<&str> =
-        form.get("match").split(';').map(str::trim).filter(|it| !it.is_empty()).collect();
+        labels.split(';').map(str::trim).filter(|it| !it.is_empty()).collect();
     let command = CommandLine::of("silence add").name(&fields[1].value);
     let command = matchers.iter().fold(command, |line, matcher| line.option("match", matcher));
     let command = command.option("for", &fields[2].value).option("comment", form.get("reason"));
@@ -142,4 +147,17 @@ pub(super) fn unsilence(visit: &Visit<'_>) -> Action {
     let effect = "Notifications resume for alerts that are still firing.";
     let action = Action::new(format!("End silence {name}"), effect, "alerts".to_owned(), Ok(plan));
     action.asking(CommandLine::of("silence end").name(name).in_group(visit.group()), Vec::new())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silence_for_a_service_starts_with_its_labels() {
+        let of = |form: &str| labels(&Query::parse(form.as_bytes()));
+        assert_eq!(of("service=eu/shop"), "namespace=eu; service=shop");
+        assert_eq!(of("service=shop&match=team%3Da"), "team=a");
+        assert_eq!(of(""), "");
+    }
 }

@@ -335,7 +335,10 @@ fn form_page(visit: &Visit<'_>, action: Action, shown: Shown) -> Screen {
         let label = "Emergency change, without approval: why this cannot wait";
         fields.push(Field::new("emergency", label, visit.query.get("emergency")));
     }
-    let has_preview = fields.iter().any(|field| matches!(field.name, "match" | "region"));
+    // Without labels there is no preview to confirm yet.
+    let is_blank = fields.iter().any(|field| field.name == "match" && field.value.is_empty());
+    let has_preview =
+        !is_blank && fields.iter().any(|field| matches!(field.name, "match" | "region"));
     let style = if typed.is_empty() { Style::Primary } else { Style::Danger };
     if !typed.is_empty() {
         fields.push(Field::new("confirm", &format!("Type {typed} to confirm"), "").required());
@@ -350,7 +353,10 @@ fn form_page(visit: &Visit<'_>, action: Action, shown: Shown) -> Screen {
     let (actions, confirm) = match is_hopeless {
         true => (vec![Link { label: "Go back".to_owned(), ..cancel }], confirm),
         false => {
-            let form = form(&visit.query, &title, fields, &request).keep(SEEN, &digest);
+            let form = match is_blank {
+                true => form(&visit.query, "Preview", fields, &request).keep("preview", "1"),
+                false => form(&visit.query, &title, fields, &request).keep(SEEN, &digest),
+            };
             (
                 Vec::new(),
                 confirm.with(Part::Form(Form { has_preview, style, links: vec![cancel], ..form })),

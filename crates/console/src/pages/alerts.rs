@@ -215,7 +215,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Shown {
     let (found, data) = tokio::join!(found, ServiceData::read(visit, &service, STALE));
     let mut screen = Screen::new("Alerts", key);
     if let Ok(data) = &data {
-        screen.summary = Some(summary::of(data));
+        screen.summary = Some(summary::of(&visit.pulse, data));
         screen.tools.push(Link::new(format!("Service {service}"), service_link(&service)));
     }
     let (group, found) = match found {

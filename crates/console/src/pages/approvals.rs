@@ -8,7 +8,7 @@ use tonic::Code;
 use super::{Shown, paged, service_link, shortened};
 use crate::api::rpc;
 use crate::command::CommandLine;
-use crate::view::{Cell, Grid, Link, Panel, Part, Screen, Style, time};
+use crate::view::{Cell, Grid, Link, Panel, Part, Screen, Shade, Style, Summary, time};
 use crate::visit::{Gathered, Visit};
 
 type Listed = Gathered<pb::ListApprovalsResponse>;
@@ -34,6 +34,29 @@ pub(super) fn open_panel(visit: &Visit<'_>, all: &Listed) -> Panel {
     let panel =
         Panel::new("Waiting for a second person").command(&CommandLine::of("approval list"));
     shortened(panel.problems(&all.problems), grid(visit, all, true))
+}
+
+/// Adds the pending requests of a service to its summary.
+///
+/// The buttons that move traffic stay, because they lead to the emergency path.
+pub(super) fn add_pending(summary: &mut Summary, service: &str, all: &[pb::ApprovalEntry]) {
+    let subject = format!("service/{service}");
+    let requests = all.iter().filter_map(|entry| entry.request.as_ref());
+    let mut pending = requests.filter(|it| it.status() == Status::Pending && it.subject == subject);
+    let Some(first) = pending.next() else { return };
+    let more = match pending.count() {
+        0 => String::new(),
+        count => format!(" (and {count} more)"),
+    };
+    summary
+        .causes
+        .push(format!("Request {} waits for a second person: {}{more}", first.id, first.summary));
+    if summary.shade > Shade::Bad {
+        summary.actions.iter_mut().for_each(|link| link.style = Style::Plain);
+    }
+    summary
+        .actions
+        .insert(0, Link::new("Show pending requests", "approvals").styled(Style::Primary));
 }
 
 fn is_open(status: Status) -> bool {
@@ -106,4 +129,27 @@ pub(crate) fn details(visit: &Visit<'_>, entry: &pb::ApprovalEntry) -> Vec<Part>
         ))
     });
     [facts].into_iter().chain(diff).chain(further_steps(&request).map(Part::warning)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_names_only_the_pending_requests_of_its_service() {
+        let entry = |(id, status, subject): (u64, Status, &str)| {
+            let (status, subject, summary) = (status.into(), subject.into(), "drain".into());
+            let request = pb::ApprovalRequest { id, status, subject, summary, ..<_>::default() };
+            pb::ApprovalEntry { request: Some(request), ..<_>::default() }
+        };
+        let entries = [
+            (1, Status::Approved, "service/shop"),
+            (2, Status::Pending, "service/blog"),
+            (3, Status::Pending, "service/shop"),
+        ];
+        let mut summary = Summary::default();
+        add_pending(&mut summary, "shop", &entries.map(entry));
+        assert_eq!(summary.causes, ["Request 3 waits for a second person: drain"]);
+        assert_eq!(summary.actions.len(), 1);
+    }
 }

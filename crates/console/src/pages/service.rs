@@ -115,12 +115,16 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let (id, group) = (data.spec.id.as_str(), data.api.group());
     let labels =
         [("namespace", data.now.spec.id.namespace()), ("service", data.now.spec.id.name())];
-    let (firing, slos) = tokio::join!(
+    let (firing, slos, requests) = tokio::join!(
         alerts::in_group(data.api.clone(), &labels, false),
-        slos::of_service(&data.api, id)
+        slos::of_service(&data.api, id),
+        rpc!(data.api, approvals.list_approvals(<_>::default()))
     );
     let firing = Gathered::of(group, firing);
-    let mut summary = summary::of(&data);
+    let mut summary = summary::of(&visit.pulse, &data);
+    super::approvals::add_pending(&mut summary, id, &requests.unwrap_or_default().entries);
+    let state =
+        if visit.pulse.is_current(group) { service::state(&data.now.line) } else { "unknown" };
     summary.actions.extend(alerts::most_urgent(visit, &firing));
     let overrides = Gathered::of(group, Ok(data.overrides.clone()));
     let later = |title: &str, page: &str, version: String| {
@@ -129,7 +133,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     };
     let (minute, changes) = (visit.now_ms / MINUTE_MS, changes(&data));
     let screen = Screen {
-        badges: vec![Cell::state(service::state(&data.now.line))],
+        badges: vec![Cell::state(state)],
         summary: Some(summary),
         tools: tools(visit, &data),
         ..Screen::new("Services", id)
@@ -159,10 +163,9 @@ fn changes(data: &ServiceData) -> String {
 }
 
 fn tools(visit: &Visit<'_>, data: &ServiceData) -> Vec<Link> {
-    let (id, parsed) = (data.spec.id.as_str(), &data.now.spec.id);
-    let matchers = format!("namespace={}; service={}", parsed.namespace(), parsed.name());
+    let id = data.spec.id.as_str();
     let name = id.replace('/', "-");
-    let silence = [("match", matchers.as_str()), ("name", &name), ("service", id)];
+    let silence = [("name", name.as_str()), ("service", id)];
     let mut tools = overrides::resume_links(&data.overrides, &data.spec);
     if data.now.paused_until_ms.is_none() {
         tools.push(Link::change("Pause", "pause", &[("service", id)]));

@@ -10,24 +10,34 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::ServiceData;
 use super::services::{notes, shown_name};
+use crate::pulse::Pulse;
 use crate::view::{Cell, Link, PoolCard, Shade, Style, Summary, time};
 
 /// Most failures, overrides and pools that it names; the panels below have all.
 const MOST_NAMED: usize = 3;
 const MOST_POOLS: usize = 4;
 
-pub(super) fn of(data: &ServiceData) -> Summary {
+pub(super) fn of(pulse: &Pulse, data: &ServiceData) -> Summary {
     let state = service::state(&data.now.line);
     let is_away = away(data).is_some();
     let causes = failures(data).into_iter().chain(blocked(data)).chain(interventions(data));
-    Summary {
+    let summary = Summary {
         shade: if is_away && state == "up" { Shade::Warn } else { Shade::of(state) },
         headline: headline(data, state),
         causes: causes.collect(),
         traffic: traffic(data),
         pools: pools(data),
         actions: actions(data, state),
-    }
+    };
+    if pulse.is_current(data.api.group()) { summary } else { stale(summary) }
+}
+
+/// Without a quorum no verdict changes, so the last one does not show that clients are served.
+fn stale(mut summary: Summary) -> Summary {
+    summary.causes.insert(0, format!("Last known state: {}", summary.headline));
+    let (headline, shade) =
+        ("Current health is unknown".to_owned(), summary.shade.min(Shade::Warn));
+    Summary { shade, headline, ..summary }
 }
 
 /// Returns the preferred pool and the serving one, if they differ.
@@ -231,4 +241,27 @@ fn actions(data: &ServiceData, state: &str) -> Vec<Link> {
         }),
     );
     actions
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stale_summary_is_never_green_and_keeps_a_failure_red() {
+        for (last, shown) in [(Shade::Good, Shade::Warn), (Shade::Bad, Shade::Bad)] {
+            let summary =
+                stale(Summary { shade: last, headline: "x".into(), ..Summary::default() });
+            assert_eq!((summary.shade, &*summary.headline), (shown, "Current health is unknown"));
+            assert_eq!(summary.causes, ["Last known state: x"]);
+        }
+    }
+
+    #[test]
+    fn a_service_is_current_if_its_own_group_has_a_quorum() {
+        let seen = |quorum: bool| pb::GetClusterResponse { quorum, ..<_>::default() };
+        let regions = vec![("eu".to_owned(), Ok(seen(false))), ("us".to_owned(), Ok(seen(true)))];
+        let pulse = Pulse { cluster: seen(true), regions };
+        assert_eq!(["eu", "us", ""].map(|group| pulse.is_current(group)), [false, true, false]);
+    }
 }
