@@ -473,7 +473,10 @@ where
         caller.scope.clone_from(&scope);
         let reads_all = need == Need::May(Verb::Read) || need == Need::Filtered && scope.is_none();
         let ask = if reads_all { rights.to_read_all(&actor) } else { ask };
-        if let Err(refusal) = access.check(&rights, &actor, need, &ask) {
+        if let Err(mut refusal) = access.check(&rights, &actor, need, &ask) {
+            if rights.check_bound(&actor).is_err() {
+                refusal = refusal.map_message(|problem| caller.with_groups_note(problem));
+            }
             return Box::pin(async move {
                 access.record_denial(actor, ask, need, request).await;
                 Ok(Status::from(refusal).into_http())

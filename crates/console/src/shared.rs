@@ -28,9 +28,10 @@ use axum::http::{HeaderValue, Method, StatusCode};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use holdfast_oidc::{ClaimNames, Client, Provider};
 use holdfast_state::Actor;
+use holdfast_wire::pb::metadata::GROUPS_NOTE_METADATA;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{MetadataMap, MetadataValue};
 
 use self::sessions::Sessions;
 use self::sign_in::{MAX_TARGET, Notice, Prompt};
@@ -131,8 +132,10 @@ impl SharedConsole {
         }
         let user = cookies(&head.headers, SESSION_COOKIE).find_map(|id| self.sessions.user(id));
         let Some(user) = user else { return self.without_session(&head, body).await };
-        match (self.act_as)(&user) {
-            Ok(metadata) => {
+        match (self.act_as)(&user.actor) {
+            Ok(mut metadata) => {
+                let note = MetadataValue::from_bytes(user.groups_note.as_bytes());
+                metadata.insert_bin(GROUPS_NOTE_METADATA, note);
                 let viewer = Viewer { metadata, can_sign_out: true };
                 self.pages.respond(&viewer, &page, Request::from_parts(head, body)).await
             }

@@ -24,3 +24,6 @@ pub const STOPPED_METADATA: &str = "holdfast-monitoring-stopped";
 pub const EMERGENCY_METADATA: &str = "holdfast-emergency-request";
 /// In a response, the `Drift` that the change caused.
 pub const DRIFT_METADATA: &str = "holdfast-drift-bin";
+
+/// What the ID token of a console's user says about groups, in UTF-8. Only in-process requests use it.
+pub const GROUPS_NOTE_METADATA: &str = "holdfast-groups-note-bin";

@@ -17,7 +17,9 @@ use holdfast_state::{Actor, ActorKind};
 use holdfast_types::Timestamp;
 use holdfast_types::hash::Hash;
 use holdfast_wire::Convert as _;
-use holdfast_wire::pb::metadata::{ACTOR_METADATA, INTENT_METADATA, NOTE_METADATA};
+use holdfast_wire::pb::metadata::{
+    ACTOR_METADATA, GROUPS_NOTE_METADATA, INTENT_METADATA, NOTE_METADATA,
+};
 use holdfast_wire::pb::v1::{self as pb, ChangeNote};
 use holdfast_wire::tls::{Identity, ServerTls};
 use prost::Message as _;
@@ -221,7 +223,11 @@ impl CallerAdmission {
             (Origin::InProcess, _) => {
                 // Removed, or routing would take the request for one that was forwarded already.
                 let named = request.metadata_mut().remove_bin(CALLER_METADATA);
-                named.map(|value| named_actor(&value).map(Caller::new)).transpose()
+                let note = request.metadata_mut().remove_bin(GROUPS_NOTE_METADATA);
+                let note = note.and_then(|value| value.to_bytes().ok());
+                let groups_note = note.map(|text| Arc::<str>::from(String::from_utf8_lossy(&text)));
+                let actor = named.map(|value| named_actor(&value)).transpose()?;
+                Ok(actor.map(|actor| Caller { groups_note, ..Caller::new(actor) }))
             }
             _ => Ok(None),
         }

@@ -43,6 +43,12 @@ struct Parts {
 }
 
 impl Refusal {
+    /// Rewrites the message.
+    pub(crate) fn map_message(mut self, rewrite: impl FnOnce(String) -> String) -> Self {
+        self.0.message = rewrite(std::mem::take(&mut self.0.message));
+        self
+    }
+
     pub(crate) fn new(
         code: Code,
         reason: &'static str,

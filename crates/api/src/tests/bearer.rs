@@ -285,6 +285,8 @@ async fn an_id_token_needs_a_binding_and_its_streams_end_with_it() {
     let unbound = unbound.expect_err("no binding names her");
     assert_eq!(unbound.code(), Code::PermissionDenied);
     assert!(unbound.message().contains("their groups (it has no groups)"), "{unbound}");
+    let unbound = agent.services("ada.valid.jwt").await.expect_err("a read needs a binding too");
+    assert!(unbound.message().contains("their groups (it has no groups)"), "{unbound}");
     agent.bind("ada", "viewer", "user:oidc:ada").await;
     assert_eq!(agent.services("ada.valid.jwt").await.expect("she is bound").len(), 2);
     let ended = end_of(agent.watch("ada.ending.jwt").await).await;
@@ -305,6 +307,12 @@ async fn only_the_in_process_channel_believes_a_named_user() {
     local.list_zones(acting_as("root")).await.expect("root may");
     let denied = local.list_zones(acting_as("sam")).await.expect_err("sam has no role");
     assert_eq!(denied.code(), Code::PermissionDenied);
+    let mut request = Request::new(pb::ListZonesRequest::default());
+    *request.metadata_mut() = LocalApi::acting_as(&Actor::single_sign_on("eve", &[]));
+    let note = tonic::metadata::MetadataValue::from_bytes(b"no groups");
+    request.metadata_mut().insert_bin(holdfast_wire::pb::metadata::GROUPS_NOTE_METADATA, note);
+    let unbound = local.list_zones(request).await.expect_err("no binding names her");
+    assert!(unbound.message().contains("their groups (no groups)"), "{unbound}");
     let nobody = local.list_zones(pb::ListZonesRequest::default()).await.expect_err("no caller");
     assert_eq!(nobody.code(), Code::Unauthenticated);
     let remote = agent.registry().await.list_zones(acting_as("root")).await;

@@ -19,8 +19,15 @@ pub(super) struct Sessions {
     open: Mutex<BTreeMap<Hash, Session>>,
 }
 
+/// A signed-in user.
+pub(super) struct User {
+    pub actor: Actor,
+    /// What the ID token said about groups, which explains why no binding matches.
+    pub groups_note: String,
+}
+
 struct Session {
-    user: Arc<Actor>,
+    user: Arc<User>,
     expires: Instant,
 }
 
@@ -34,10 +41,10 @@ impl Sessions {
     }
 
     /// Starts a session. At a limit, the oldest one ends.
-    pub(super) fn start(&self, id: &str, user: Actor) {
+    pub(super) fn start(&self, id: &str, actor: Actor, groups_note: String) {
         let (mut open, now) = (self.lock(), Instant::now());
         open.retain(|_, session| now < session.expires);
-        let is_own = |session: &Session| session.user.name == user.name;
+        let is_own = |session: &Session| session.user.actor.name == actor.name;
         let has_enough = open.values().filter(|it| is_own(it)).count() >= MAX_SESSIONS_PER_USER;
         if has_enough || open.len() >= MAX_SESSIONS {
             let candidates = open.iter().filter(|(_, session)| !has_enough || is_own(session));
@@ -45,12 +52,13 @@ impl Sessions {
                 open.remove(&oldest);
             }
         }
-        let session = Session { user: Arc::new(user), expires: now + self.lifetime };
+        let session =
+            Session { user: Arc::new(User { actor, groups_note }), expires: now + self.lifetime };
         open.insert(Hash::of(id.as_bytes()), session);
     }
 
     /// Returns the user of a session that has not expired.
-    pub(super) fn user(&self, id: &str) -> Option<Arc<Actor>> {
+    pub(super) fn user(&self, id: &str) -> Option<Arc<User>> {
         let open = self.lock();
         let session = open.get(&Hash::of(id.as_bytes()))?;
         (Instant::now() < session.expires).then(|| session.user.clone())
@@ -70,7 +78,7 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     async fn start(sessions: &Sessions, id: &str, name: &str) {
-        sessions.start(id, Actor::single_sign_on(name, &[]));
+        sessions.start(id, Actor::single_sign_on(name, &[]), String::new());
         advance(Duration::from_millis(1)).await;
     }
 
@@ -95,7 +103,7 @@ mod tests {
         let sessions = Sessions::new(HOUR);
         start(&sessions, "id", "ann").await;
         advance(HOUR / 2).await;
-        assert_eq!(sessions.user("id").expect("it is open").name, "oidc:ann");
+        assert_eq!(sessions.user("id").expect("it is open").actor.name, "oidc:ann");
         advance(HOUR / 2).await;
         assert!(sessions.user("id").is_none());
     }

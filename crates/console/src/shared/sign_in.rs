@@ -165,7 +165,8 @@ impl SharedConsole {
             config.provider.redeem_code(&config.client, &callback, secrets, code, &config.claims);
         let (identity, id) = (redeemed.await?, random_secret()?);
         tracing::info!(user = identity.name, "a user has signed in to the console");
-        self.sessions.start(&id, Actor::single_sign_on(&identity.name, &identity.groups));
+        let actor = Actor::single_sign_on(&identity.name, &identity.groups);
+        self.sessions.start(&id, actor, identity.groups_note);
         Ok(id)
     }
 }

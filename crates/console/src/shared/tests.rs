@@ -39,7 +39,7 @@ fn console() -> SharedConsole {
     };
     let pages = Pages::new(Arc::new(Nothing), None);
     let console = SharedConsole::new(config, pages, |user| Err(format!("as {}", user.name)));
-    console.sessions.start("id", Actor::single_sign_on("ann", &[]));
+    console.sessions.start("id", Actor::single_sign_on("ann", &[]), String::new());
     console
 }
 
