@@ -36,21 +36,18 @@ pub(super) fn open_panel(visit: &Visit<'_>, all: &Listed) -> Panel {
     shortened(panel.problems(&all.problems), grid(visit, all, true))
 }
 
-/// Adds the pending requests of a service to its summary.
+/// Adds the pending requests of a service to its summary. It takes them from the alerts, because
+/// listing requests needs a quorum.
 ///
 /// The buttons that move traffic stay, because they lead to the emergency path.
-pub(super) fn add_pending(summary: &mut Summary, service: &str, all: &[pb::ApprovalEntry]) {
-    let subject = format!("service/{service}");
-    let requests = all.iter().filter_map(|entry| entry.request.as_ref());
-    let mut pending = requests.filter(|it| it.status() == Status::Pending && it.subject == subject);
-    let Some(first) = pending.next() else { return };
+pub(super) fn add_pending(summary: &mut Summary, firing: &[(&str, &pb::Alert)]) {
+    let mut pending = firing.iter().filter(|(_, alert)| alert.key.starts_with("ApprovalPending/"));
+    let Some((_, first)) = pending.next() else { return };
     let more = match pending.count() {
         0 => String::new(),
         count => format!(" (and {count} more)"),
     };
-    summary
-        .causes
-        .push(format!("Request {} waits for a second person: {}{more}", first.id, first.summary));
+    summary.causes.push(format!("{}{more}", first.summary));
     if summary.shade > Shade::Bad {
         summary.actions.iter_mut().for_each(|link| link.style = Style::Plain);
     }
@@ -136,20 +133,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_summary_names_only_the_pending_requests_of_its_service() {
-        let entry = |(id, status, subject): (u64, Status, &str)| {
-            let (status, subject, summary) = (status.into(), subject.into(), "drain".into());
-            let request = pb::ApprovalRequest { id, status, subject, summary, ..<_>::default() };
-            pb::ApprovalEntry { request: Some(request), ..<_>::default() }
+    fn a_summary_names_a_pending_request_and_no_other_alert() {
+        let alert = |key: &str, summary: &str| pb::Alert {
+            key: key.into(),
+            summary: summary.into(),
+            ..<_>::default()
         };
-        let entries = [
-            (1, Status::Approved, "service/shop"),
-            (2, Status::Pending, "service/blog"),
-            (3, Status::Pending, "service/shop"),
-        ];
+        let (made, held) =
+            (alert("EmergencyChange/2", "made"), alert("ApprovalPending/3", "waits"));
         let mut summary = Summary::default();
-        add_pending(&mut summary, "shop", &entries.map(entry));
-        assert_eq!(summary.causes, ["Request 3 waits for a second person: drain"]);
+        add_pending(&mut summary, &[("", &made)]);
+        assert!(summary.causes.is_empty());
+        add_pending(&mut summary, &[("", &made), ("", &held)]);
+        assert_eq!(summary.causes, ["waits"]);
         assert_eq!(summary.actions.len(), 1);
     }
 }

@@ -115,14 +115,13 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let (id, group) = (data.spec.id.as_str(), data.api.group());
     let labels =
         [("namespace", data.now.spec.id.namespace()), ("service", data.now.spec.id.name())];
-    let (firing, slos, requests) = tokio::join!(
+    let (firing, slos) = tokio::join!(
         alerts::in_group(data.api.clone(), &labels, false),
-        slos::of_service(&data.api, id),
-        rpc!(data.api, approvals.list_approvals(<_>::default()))
+        slos::of_service(&data.api, id)
     );
     let firing = Gathered::of(group, firing);
     let mut summary = summary::of(&visit.pulse, &data);
-    super::approvals::add_pending(&mut summary, id, &requests.unwrap_or_default().entries);
+    super::approvals::add_pending(&mut summary, &firing.items(|all| &all.alerts));
     let state =
         if visit.pulse.is_current(group) { service::state(&data.now.line) } else { "unknown" };
     summary.actions.extend(alerts::most_urgent(visit, &firing));

@@ -32,12 +32,15 @@ pub(super) async fn run(
     };
     let result = traffic::execute(&calls, before, change, &options).await;
     result.map_err(|Incomplete { mut error, done, must_repeat }| {
+        for step in &change.steps[..done] {
+            error = error.fact("done:", step.to_string());
+        }
         if must_repeat {
             error = error.also("once it is approved, repeat the command for the remaining steps");
             let remaining = change.steps.iter().skip(done + 1);
             error = remaining.fold(error, |error, step| error.fact("then:", step.to_string()));
         }
-        change.steps[..done].iter().fold(error, |error, step| error.fact("done:", step.to_string()))
+        error
     })
 }
 
