@@ -60,6 +60,10 @@ impl State {
             signer: None,
             void_through: None,
         };
+        if stored.is_none() && self.is_sweeping(SweepScope::Voided) {
+            // The opinions of a removed agent are void only while its id is unknown.
+            self.void_opinions(work, id, .., |_, _| true);
+        }
         self.data.unindexed().agents.entry(id).or_insert_with(fresh).agent = agent.clone();
         self.published.mark_agents();
         work.emit(

@@ -85,7 +85,8 @@ impl State {
 
     /// Takes the next step of the most urgent sweep, unless deadlines have filled the entry.
     pub(crate) fn continue_sweep(&mut self, work: &mut ApplyContext<'_>) {
-        if work.touched.len() >= STEP_SERVICES {
+        // Frozen services stay due, so counting them could stop every sweep.
+        if work.touched.keys().filter(|id| !self.is_frozen(id)).count() >= STEP_SERVICES {
             return;
         }
         let first = self.data.sweeps.iter().enumerate().min_by_key(|(_, sweep)| sweep.scope);
@@ -106,7 +107,9 @@ impl State {
         }
     }
 
-    /// Returns the services that have something due, earliest first. Those beyond one step stay due.
+    /// Returns the services that have something due, earliest first.
+    ///
+    /// Those beyond one step stay due, except exclusive ones: their timers end write outages.
     pub(crate) fn due_services(&self) -> impl Iterator<Item = &ServiceId> {
         // A step of a plan or a drill expects the next entry to evaluate all its services.
         let is_limited = self.spreads_work()
@@ -114,7 +117,10 @@ impl State {
             && !self.data.runs.values().any(|run| run.is_open());
         let mut room = if is_limited { STEP_SERVICES } else { usize::MAX };
         let due = self.index.due.iter().take_while(move |(due, _)| *due <= self.data.at);
-        due.map(|(_, id)| id).take_while(move |id| {
+        due.map(|(_, id)| id).filter(move |id| {
+            if self.data.services.get(id).is_some_and(|service| service.spec.is_exclusive()) {
+                return true;
+            }
             let fits = room > 0;
             // A frozen service stays due, so it must not take the place of others.
             room = room.saturating_sub(usize::from(!self.is_frozen(id)));

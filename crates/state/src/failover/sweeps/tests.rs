@@ -8,14 +8,17 @@ use core::time::Duration;
 use holdfast_failover::observation::ObserverState::{self, Down, Up};
 use holdfast_failover::observation::{Extent, Observation, Report, Target};
 use holdfast_failover::quorum::Verdict;
+use holdfast_types::hash::Hash;
 use holdfast_types::id::{AgentId, BootId, GroupId, ServiceId};
 use holdfast_types::logic_version::SWEEPS;
+use holdfast_types::spec::Exclusive;
 use holdfast_types::spec::fixtures::{service, zone};
 use holdfast_types::time::Timestamp;
 
 use super::STEP_SERVICES;
 use crate::failover::observers::Observers;
 use crate::log::command::Command;
+use crate::regions::registry::{Parcel, ReleaseProof, ZoneRelease};
 use crate::testing::apply;
 use crate::{ServiceState, State};
 
@@ -117,6 +120,13 @@ impl Group {
         self.state.data.services.get(&id(number)).expect("it is declared")
     }
 
+    fn expire_all_timers(&mut self) {
+        for number in 0..SERVICES {
+            self.state
+                .change_service(&id(number), |service, data| service.recheck = Some(*data.at));
+        }
+    }
+
     fn has_moved(&self, number: usize) -> bool {
         self.service(number).selection.active.as_ref().is_some_and(|pool| pool.as_str() == "us")
     }
@@ -216,4 +226,48 @@ fn services_that_a_pause_held_move_in_steps_when_it_is_lifted_or_expires() {
         group.settle();
         assert!((0..SERVICES).all(|number| group.has_moved(number)));
     }
+}
+
+#[test]
+fn an_agent_that_is_admitted_again_ahead_of_the_sweep_has_no_earlier_vote() {
+    let mut group = Group::new(SWEEPS);
+    group.report((3, 1), Extent::Changes, [LAST], Down);
+    group.send(Command::RemoveAgent { id: AgentId(3) });
+    group.admit(3);
+    group.report((1, 1), Extent::Changes, [LAST], Down);
+    assert!(!group.has_moved(LAST), "one observer decided alone");
+    assert_eq!(group.with_opinion_of(3), 0);
+}
+
+#[test]
+fn the_timer_of_an_exclusive_service_does_not_wait_behind_others() {
+    let mut group = Group::new(SWEEPS);
+    group.expire_all_timers();
+    group.state.change_service(&id(LAST), |service, _| {
+        Arc::make_mut(&mut service.spec).failover.exclusive = Some(Exclusive::default());
+    });
+    let due: Vec<ServiceId> = group.state.due_services().cloned().collect();
+    assert_eq!((due.len(), due.last()), (STEP_SERVICES + 1, Some(&id(LAST))));
+}
+
+#[test]
+fn frozen_services_that_stay_due_do_not_stop_a_sweep() {
+    let mut group = Group::new(SWEEPS);
+    group.silence(3);
+    group.expire_all_timers();
+    let proof = ReleaseProof {
+        from: GroupId(1),
+        generation: 0,
+        index: group.state.index(),
+        apex: zone().name,
+        to: GroupId(2),
+        epoch: 1,
+        parcel: Hash([0; 32]),
+    };
+    let parcel = Parcel { version: SWEEPS, bytes: Arc::default() };
+    let release = ZoneRelease { proof, parcel, since: group.at };
+    Arc::make_mut(group.state.data.unindexed().ownership).releases.insert(zone().name, release);
+    group.send(Command::AdvanceTime);
+    group.send(Command::AdvanceTime);
+    assert!(group.state.data.sweeps.is_empty());
 }
