@@ -42,12 +42,18 @@ spec:
   type: webhook
   url: "https://{nobody}/hunter-url"
   headers: { X-Api-Key: hunter-receiver }
+  content_type: json
+  body: '{"key": "hunter-template"}'
   secrets: ["whsec_{signing}"]
 ---
 apiVersion: holdfast/v1
 kind: Hook
 metadata: { name: tickets }
-spec: { type: webhook, url: "https://{nobody}/hunter-hook", secrets: ["whsec_{signing}"] }
+spec:
+  type: webhook
+  url: "https://{nobody}/hunter-hook"
+  secrets: ["whsec_{signing}"]
+  parameters: { password: hunter-parameter }
 "#;
 const SIGNING: &str = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY=";
 

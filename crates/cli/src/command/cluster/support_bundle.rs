@@ -99,7 +99,7 @@ async fn printed(name: &str, line: &str, options: &Options) -> Part {
     let stdout = String::from_utf8_lossy(&output.stdout);
     let content = match serde_json::from_str::<Value>(&stdout) {
         Ok(data) => pretty(&redact::json(data)),
-        Err(_) => redact::text(&stdout),
+        Err(_) => redact::lines(&stdout),
     };
     let notes = redact::text(&String::from_utf8_lossy(&output.stderr));
     Part { name: name.into(), content, notes, is_complete: output.status.success() }

@@ -37,14 +37,41 @@ pub(super) fn manifest(mut manifest: Manifest) -> Result<Value, Failure> {
     to_json(&manifest).map(json).map_err(|error| Failure::error(error.to_string()))
 }
 
-/// Applies [`text`] to every string.
+/// Applies [`text`] to every string, and removes request bodies and the values of parameters.
 pub(super) fn json(value: Value) -> Value {
     match value {
         Value::String(one) => Value::String(text(&one)),
         Value::Array(list) => list.into_iter().map(json).collect(),
-        Value::Object(fields) => fields.into_iter().map(|(key, one)| (key, json(one))).collect(),
+        Value::Object(fields) => fields.into_iter().map(field).collect(),
         other => other,
     }
+}
+
+/// Webhook bodies and hook parameters are never sealed, but people put keys in them.
+fn field((key, value): (String, Value)) -> (String, Value) {
+    let value = match (key.as_str(), value) {
+        ("body", Value::String(body)) if !body.is_empty() => Value::from(SECRET),
+        ("parameters", Value::Object(all)) => {
+            all.into_iter().map(|(name, _)| (name, Value::from(SECRET))).collect()
+        }
+        (_, other) => json(other),
+    };
+    (key, value)
+}
+
+/// Applies [`text`] to a command's output, and removes the spec from each event of an applied resource.
+pub(super) fn lines(output: &str) -> String {
+    let mut kept = String::new();
+    for line in output.split_inclusive('\n') {
+        match line.split_once(" {").filter(|(before, _)| before.contains(" resource.applied ")) {
+            Some((before, spec)) => {
+                kept.push_str(before);
+                kept.push_str(spec.rsplit_once('}').map_or("\n", |(_, after)| after));
+            }
+            None => kept.push_str(line),
+        }
+    }
+    text(&kept)
 }
 
 /// Removes sealed values, the queries of paths, and all of a URL except its scheme and host.
@@ -94,6 +121,25 @@ mod tests {
         ] {
             assert_eq!(text(written), expected);
         }
+    }
+
+    #[test]
+    fn bodies_and_parameters_are_removed_at_any_depth() {
+        let spec = |value: &str| {
+            serde_json::json!({
+                "body": value,
+                "on_resolved": { "body": value, "path": "/close" },
+                "steps": [{ "parameters": { "password": value } }],
+            })
+        };
+        assert_eq!(json(spec("hunter2")), spec(SECRET));
+    }
+
+    #[test]
+    fn the_event_of_an_applied_resource_keeps_its_name_and_author() {
+        let event =
+            |spec: &str| format!("07:37 cluster resource.applied Hook h{spec} by ann\nnext {{}}\n");
+        assert_eq!(lines(&event(r#" {"parameters":{"password":"a {b} c"}}"#)), event(""));
     }
 
     /// The examples have every key of every kind, so this covers each field that can be sealed.
