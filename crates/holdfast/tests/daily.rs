@@ -475,13 +475,14 @@ fn start_with_ttl(sandbox: &Sandbox, ttl: &str) -> Agent {
 fn a_cutover_moves_no_traffic_while_the_old_ttl_is_cached() {
     let sandbox = &Sandbox::prepared();
     let _agent = start_with_ttl(sandbox, "1h");
-    ends(sandbox, "failover shop --lower-ttl --dry-run", 0);
+    prints(sandbox, "failover shop --lower-ttl --dry-run", 0, &["- lower the TTL, and wait"]);
     assert_eq!(overrides(sandbox), 0);
     let mut command = sandbox.command("failover shop --lower-ttl");
     let child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn();
     let mut cutover = Background(child.expect("it starts"));
     let mut notes = BufReader::new(cutover.0.stderr.take().expect("it is piped")).lines();
     assert!(notes.any(|line| line.expect("text").contains("for the old TTL to expire")));
+    assert!(notes.next().expect("a note").expect("text").contains("dns ttl restore shop"));
     assert_eq!(json(sandbox, "dns ttl list")["orders"][0]["ttl_ms"], 1000);
     resolves_to(sandbox, EU);
 }

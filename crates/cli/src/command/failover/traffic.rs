@@ -156,7 +156,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return session.finish(&report::outcome(&before, &before, &change, &[], common.dry_run));
     }
     let dns = preview::dns_changes(&client, &before, &change, common).await?;
-    let preview = report::preview(&before, &change, &dns);
+    let preview = report::preview(&before, &change, &dns, common.lower_ttl);
     if common.dry_run {
         let printed = session.finish(&preview);
         traffic::predict(&before, &change)?;

@@ -13,7 +13,12 @@ use crate::{clock, humanize};
 const MAX_NAMED: usize = 5;
 
 /// The steps and the DNS change, before anything is sent.
-pub(super) fn preview(now: &Situation, change: &Change, dns: &[DnsChange]) -> Page {
+pub(super) fn preview(
+    now: &Situation,
+    change: &Change,
+    dns: &[DnsChange],
+    lowers_ttl: bool,
+) -> Page {
     let records = |records: &[String]| match records {
         [] => "SERVFAIL".into(),
         records => humanize::first(records, MAX_NAMED).into(),
@@ -24,7 +29,10 @@ pub(super) fn preview(now: &Situation, change: &Change, dns: &[DnsChange]) -> Pa
         table.row([name.into(), records(before), records(after)]);
     }
     let steps: String = change.steps.iter().map(|step| format!("\n  - {step}")).collect();
-    let page = Page::line(data(now, change, dns, true), format!("To {}:{steps}", change.action));
+    let wait =
+        if lowers_ttl { "\n  - lower the TTL, and wait until the old one has expired" } else { "" };
+    let page =
+        Page::line(data(now, change, dns, true), format!("To {}:{wait}{steps}", change.action));
     if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) }
 }
 

@@ -178,6 +178,9 @@ pub(crate) async fn lower_for_cutover(
     }
     if safe > clock::now() {
         note(&format!("waiting until {} for the old TTL to expire", humanize::moment(safe.0)));
+        note(&format!(
+            "if you interrupt this, no traffic moves; to end a lowered TTL early: holdfast dns ttl restore {id}"
+        ));
         wait_until(safe).await;
     }
     if current(&client, id).await?.served_ms > millis(short) {
