@@ -37,6 +37,10 @@ impl ProbeIdentity {
             return None;
         }
         let sends_service_name = match kind {
+            // Any other method may change something, so each service sends its own request.
+            CheckKind::Http(http) if !matches!(&*http.method, "GET" | "HEAD" | "OPTIONS") => {
+                return None;
+            }
             CheckKind::Http(http) => http.tls.is_some() || http.follow_redirects > 0,
             CheckKind::Grpc(_) | CheckKind::Tls(_) => true,
             CheckKind::Tcp(_)

@@ -112,6 +112,9 @@ fn probes_are_identical_only_if_nothing_that_they_send_or_judge_differs() {
     assert!(!is_shared(HttpCheck { tls: Some(trusting("")), ..http() }, rename));
     assert!(!is_shared(HttpCheck { follow_redirects: 1, ..http() }, rename));
     assert!(!is_shared(HttpCheck { body: b"order".to_vec(), ..http() }, |_| {}));
+    let shares = |method: &str| is_shared(HttpCheck { method: method.into(), ..http() }, |_| {});
+    assert_eq!(["GET", "HEAD", "OPTIONS"].map(shares), [true; 3]);
+    assert_eq!(["POST", "PUT", "PATCH", "DELETE", "PURGE", "get"].map(shares), [false; 6]);
     let changes: [fn(&mut ProbeSpec); 6] = [
         |other| other.target = target("pay/shop", "a"),
         |other| other.endpoint = place("a", 2),
