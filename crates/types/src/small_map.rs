@@ -141,7 +141,6 @@ impl<'a, K, V> IntoIterator for &'a SmallMap<K, V> {
     }
 }
 
-/// Of equal keys, the last one counts.
 impl<'a, K, V> IntoIterator for &'a mut SmallMap<K, V> {
     type Item = (&'a K, &'a mut V);
     type IntoIter = EntryPartsMut<'a, K, V, (&'a K, &'a mut V)>;
@@ -160,6 +159,7 @@ impl<K, V> IntoIterator for SmallMap<K, V> {
     }
 }
 
+/// Of equal keys, the last one counts.
 impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
         let mut entries: Vec<(K, V)> = entries.into_iter().collect();
