@@ -4,6 +4,7 @@ mod groups;
 mod open_alerts;
 mod rebuild;
 mod register;
+mod uncovered;
 
 use futures_util::FutureExt as _;
 use holdfast_types::{RegionName, ResourceName};
@@ -65,6 +66,9 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Evacuate(EvacuateArgs { common, to }) => (common, to, false),
         Args::Return(common) => (common, None, true),
     };
+    if !back {
+        uncovered::warn(&args.region, session).boxed_local().await?;
+    }
     let region = args.region.to_string();
     let what = format!("{} region {region}", if back { "return to" } else { "evacuate" });
     let to = to.map(|place| place.to_string()).unwrap_or_default();

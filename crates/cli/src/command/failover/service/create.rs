@@ -5,7 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use holdfast_types::time::millis;
-use holdfast_types::{DnsName, PoolName, ServiceId};
+use holdfast_types::{DnsName, PoolName, RegionName, ServiceId};
 use serde_json::Value;
 
 use crate::command::failover::endpoint::AddressArg;
@@ -37,7 +37,7 @@ pub(crate) struct Args {
     /// Leave DNS to other name servers, so that no zone and no name is needed.
     #[arg(long)]
     external: bool,
-    /// Pool and its endpoints; repeatable, the preferred pool first.
+    /// Pool and its endpoints; repeatable, the preferred pool first. NAME@REGION also sets its region.
     #[arg(long = "pool", required = true, value_name = "NAME=ADDRESS:PORT[,...]")]
     pools: Vec<PoolArg>,
     /// Health check: tcp, http[:PATH] or https[:PATH].
@@ -62,6 +62,7 @@ pub(crate) struct Args {
 #[derive(Debug, Clone)]
 struct PoolArg {
     name: PoolName,
+    region: Option<RegionName>,
     addresses: Vec<String>,
 }
 
@@ -71,9 +72,14 @@ impl FromStr for PoolArg {
     fn from_str(text: &str) -> Result<Self, String> {
         let (name, addresses) =
             text.split_once('=').ok_or("write NAME=ADDRESS:PORT, such as eu=203.0.113.21:80")?;
+        let (name, region) = name.split_once('@').map_or((name, None), |(a, b)| (a, Some(b)));
         let checked = |address: &str| AddressArg::from_str(address).map(|_| address.to_owned());
         Ok(Self {
             name: name.parse().map_err(|error| format!("{error}"))?,
+            region: region
+                .map(str::parse::<RegionName>)
+                .transpose()
+                .map_err(|error| format!("{error}"))?,
             addresses: addresses.split(',').map(checked).collect::<Result<_, _>>()?,
         })
     }
@@ -168,8 +174,10 @@ impl Args {
         let dns: Vec<String> = name.chain(self.external.then(|| "external: true".into())).collect();
         let (dns, ttl) = (dns.join(", "), span("ttl", self.ttl));
         lines.push(format!("spec:\n  dns: {{ {dns}{ttl} }}\n  pools:"));
-        for PoolArg { name, addresses } in &self.pools {
-            lines.push(format!("    - name: {}\n      endpoints:", quoted(name.as_str())));
+        for PoolArg { name, region, addresses } in &self.pools {
+            lines.push(format!("    - name: {}", quoted(name.as_str())));
+            lines.extend(region.iter().map(|it| format!("      region: {}", quoted(it.as_str()))));
+            lines.push("      endpoints:".to_owned());
             lines.extend(addresses.iter().zip(1..).map(|(address, number)| {
                 let (name, address) = (quoted(&format!("{name}-{number}")), quoted(address));
                 format!("        - {{ name: {name}, address: {address} }}")
@@ -203,6 +211,19 @@ mod tests {
     struct Line {
         #[command(flatten)]
         args: Args,
+    }
+
+    #[test]
+    fn a_pool_has_a_region_only_if_one_is_given() {
+        let line = "create shop --dns shop.test --pool main@eu=192.0.2.1:80 --pool us=192.0.2.2:80";
+        let Line { args } = Line::parse_from(line.split_whitespace());
+        let pools = manifest::sample::service(&args.manifest()).pools;
+        assert_eq!(pools[0].name.as_str(), "main");
+        assert_eq!(pools[0].region.as_ref().map(RegionName::as_str), Some("eu"));
+        assert_eq!(pools[1].region, None);
+        for pool in ["main@", "@eu", "main@eu@us"] {
+            assert!(format!("{pool}=192.0.2.1:80").parse::<PoolArg>().is_err(), "{pool}");
+        }
     }
 
     #[test]
