@@ -26,6 +26,14 @@ pub(super) enum Kind {
 }
 
 impl Kind {
+    /// Returns every kind.
+    fn all() -> impl Iterator<Item = Self> {
+        [Self::SlaBreach, Self::FollowUp, Self::SloTarget, Self::SlaMargin]
+            .into_iter()
+            .chain(Criterion::ALL.map(Self::Gap))
+            .chain([Self::NoisyAlert, Self::InvalidWaiver])
+    }
+
     /// Its name in tables, JSON and waivers.
     fn label(self) -> &'static str {
         match self {
@@ -208,7 +216,7 @@ impl<'a> Backlog<'a> {
     }
 }
 
-/// Returns the gaps of a service, waived or not, and its malformed waivers.
+/// Returns the gaps of a service, waived or not, and its invalid waivers.
 fn of_service(one: &Assessed<'_>) -> Vec<Finding> {
     let finding = |kind: Kind, text: String, next: String| Finding {
         kind,
@@ -220,10 +228,17 @@ fn of_service(one: &Assessed<'_>) -> Vec<Finding> {
     let gaps = one.gaps.iter().chain(&one.waived);
     let gaps =
         gaps.map(|gap| finding(Kind::Gap(gap.criterion), gap.text.clone(), gap.next.clone()));
-    let invalid = waivers::declared(one.service).filter(|(_, waiver)| waiver.is_none());
-    let invalid = invalid.map(|(kind, _)| {
-        let text = format!("the annotation {}{kind} is malformed, and is ignored", waivers::PREFIX);
-        finding(Kind::InvalidWaiver, text, format!("write it as \"{}\"", waivers::FORM))
+    let invalid = waivers::declared(one.service).filter_map(|(kind, waiver)| {
+        let (problem, next) = if !Kind::all().any(|known| known.label() == kind) {
+            let kinds: Vec<&str> = Kind::all().map(Kind::label).collect();
+            ("names no kind of finding", format!("use one of {}", kinds.join(", ")))
+        } else if waiver.is_none() {
+            ("is malformed", format!("write it as \"{}\"", waivers::FORM))
+        } else {
+            return None;
+        };
+        let text = format!("the annotation {}{kind} {problem}, and is ignored", waivers::PREFIX);
+        Some(finding(Kind::InvalidWaiver, text, next))
     });
     gaps.chain(invalid).collect()
 }
@@ -334,11 +349,11 @@ mod tests {
     fn an_expired_waiver_brings_the_gap_back_and_closes_the_gate() {
         let mut cluster = inventory(&[("region: us", "region: eu")]);
         annotate(&mut cluster, "waiver/second_region", "until 2026-06-30 by ann: one site");
-        annotate(&mut cluster, "waiver/ownr", "until 2026-12-31 by ben: a typo");
+        annotate(&mut cluster, "waiver/owner", "until 2026-12-31 by ben: no team yet");
         let register = |cluster: &Inventory| {
             lines(&backlog(cluster, false).waiver_data(), &["kind", "state", "accepted_by"])
         };
-        assert_eq!(register(&cluster), ["second_region active ann", "ownr unused ben"]);
+        assert_eq!(register(&cluster), ["second_region active ann", "owner unused ben"]);
         assert_eq!(backlog(&cluster, false).count(), 0);
         assert_eq!(check(&assess(&cluster), &[], 100), Ok(()));
 
@@ -349,6 +364,15 @@ mod tests {
             ["it has no endpoint in a second region; the waiver by ann expired after 2026-06-30"]
         );
         assert!(check(&assess(&cluster), &[], 100).is_err());
+    }
+
+    #[test]
+    fn a_waiver_of_an_unknown_kind_is_invalid() {
+        let mut cluster = inventory(&[("region: us", "region: eu")]);
+        annotate(&mut cluster, "waiver/secnd_region", "until 2026-12-31 by ann: one site");
+        let rows = backlog(&cluster, false).data();
+        assert_eq!(lines(&rows, &["kind"]), ["second_region", "invalid_waiver"]);
+        assert!(lines(&rows, &["next_step"])[1].contains("second_region"), "{rows}");
     }
 
     #[test]

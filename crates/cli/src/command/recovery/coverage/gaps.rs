@@ -31,6 +31,21 @@ pub(crate) enum Criterion {
 }
 
 impl Criterion {
+    /// Every criterion. A waiver can name only these.
+    pub(super) const ALL: [Self; 11] = [
+        Self::RecoveryTime,
+        Self::Redundancy,
+        Self::AntiAffinity,
+        Self::SecondRegion,
+        Self::Owner,
+        Self::Runbook,
+        Self::Objective,
+        Self::Drill,
+        Self::Dependencies,
+        Self::Plan,
+        Self::RecoveryPoint,
+    ];
+
     /// Its name in tables and JSON.
     pub(crate) fn label(self) -> &'static str {
         match self {
