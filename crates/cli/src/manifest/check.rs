@@ -373,11 +373,13 @@ impl Type {
 }
 
 impl CheckForm {
-    /// Sets the interval of a check that is probed and declares none.
-    pub(super) fn set_default_interval(&mut self, interval: Duration) {
-        if self.0.kind != Type::Heartbeat {
-            self.0.interval = self.0.interval.or(Some(Span(interval)));
+    /// Sets the interval of a check that is probed and declares none, and then returns its name.
+    pub(super) fn set_default_interval(&mut self, interval: Duration) -> Option<&CheckName> {
+        if self.0.kind == Type::Heartbeat || self.0.interval.is_some() {
+            return None;
         }
+        self.0.interval = Some(Span(interval));
+        Some(&self.0.name)
     }
 
     /// The check, with defaults; files are looked for beside `base`.

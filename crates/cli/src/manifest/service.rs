@@ -390,15 +390,25 @@ impl ServiceForm {
         base: &Path,
     ) -> Result<Vec<Manifest>, SpecError> {
         let objectives = slos::expanded(std::mem::take(&mut self.slos), &id)?;
-        if self.tier_defaults {
-            self.fill_from_tier()?;
-        }
-        let service = Manifest::Service(self.into_service(id, metadata, base)?);
+        let timeouts = if self.tier_defaults { self.fill_from_tier()? } else { Vec::new() };
+        let tier = self.tier.unwrap_or_default();
+        let service = self.into_service(id, metadata, base).map_err(|mut error| {
+            if timeouts.contains(&error.field) && error.problem.contains("the interval of") {
+                error.problem = format!(
+                    "{}, the default of tier {tier}; change `timeout`, or set `interval`",
+                    error.problem
+                );
+            }
+            error
+        });
+        let service = Manifest::Service(service?);
         Ok([service].into_iter().chain(objectives).collect())
     }
 
     /// Sets the check intervals and the failover mode that the manifest leaves out.
-    fn fill_from_tier(&mut self) -> Result<(), SpecError> {
+    ///
+    /// Returns the paths of the timeouts that must fit into such an interval.
+    fn fill_from_tier(&mut self) -> Result<Vec<String>, SpecError> {
         let tier = tier(self.tier)?.ok_or_else(|| SpecError {
             field: "tier_defaults".into(),
             problem: "it needs a tier; add `tier` with 0 to 4, or remove this key".into(),
@@ -410,11 +420,14 @@ impl ServiceForm {
             3 => (60, ModeWord::Manual),
             _ => (300, ModeWord::Observe),
         };
+        let mut timeouts = Vec::new();
         for check in &mut self.checks {
-            check.set_default_interval(Duration::from_secs(seconds));
+            if let Some(name) = check.set_default_interval(Duration::from_secs(seconds)) {
+                timeouts.push(format!("checks[{name}].timeout"));
+            }
         }
         self.failover.mode = self.failover.mode.or(Some(mode));
-        Ok(())
+        Ok(timeouts)
     }
 
     /// The service, with defaults, and found possible by the core's own rules.

@@ -44,3 +44,16 @@ fn tier_defaults_need_a_tier() {
     let error = super::yaml(&format!("{SERVICE}  tier_defaults: true\n")).expect_err("it has none");
     assert!(error.to_string().contains("it needs a tier"), "{error}");
 }
+
+#[test]
+fn a_timeout_beyond_the_interval_of_the_tier_names_the_tier() {
+    let refusal = |keys: &str| {
+        let text =
+            format!("{SERVICE}  tier: 0\n  tier_defaults: true\n").replace("type: tcp", keys);
+        super::yaml(&text).expect_err("the timeout is too long").to_string()
+    };
+    let error = refusal("type: tcp, timeout: 8s");
+    assert!(error.contains("interval of 5s, the default of tier 0"), "{error}");
+    let error = refusal("type: tcp, timeout: 8s, interval: 5s");
+    assert!(!error.contains("tier"), "{error}");
+}
