@@ -4,6 +4,7 @@ import os
 import re
 import shlex
 import shutil
+import socket
 import subprocess
 import sys
 import tempfile
@@ -12,6 +13,7 @@ import urllib.request
 from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -187,6 +189,9 @@ class Lab:
             self.start_agent(name)
         for name in SITES:
             self.start_site(name)
+        # A site that starts late would begin the test with a failover.
+        for address in [(ip, port) for ip in SITES.values() for port in (HTTP_PORT, GRPC_PORT)]:
+            until("the sites to listen", partial(socket.create_connection, address)).close()
         self.apply(self.block("envoy-and-grpc", "yaml") + service("shop", HTTP_PORT) + service("orders", GRPC_PORT))
         self.holdfast("delete binding programs --yes")
         until("all endpoints to be up", lambda: self.holdfast("status").count(" 2/2 ") == 2)

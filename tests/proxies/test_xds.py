@@ -81,7 +81,8 @@ def lagging_agent(lab: Lab) -> None:
     for load, since in zip(loads, start, strict=True):
         assert {result for _, result in load.since(since)} == {"us"}
     for name in ("shop", "orders"):
-        lab.holdfast(f"failback {name} --reason test --yes")
+        # a2 may replicate to a3 before it reports a quorum.
+        until("the failback", partial(lab.holdfast, f"failback {name} --reason test --yes"))
     await_site(loads, "eu")
 
 
