@@ -2,17 +2,16 @@
 //!
 //! Names given by people are DNS labels (1–63 characters of `a-z`, `0-9`, `-`, not at an edge).
 //! They appear in DNS answers (`<endpoint>.<service name>`), metric labels and file names. Numbers
-//! come from the log. Copies of a name share its text, because a publication copies maps of names.
+//! come from the log. Copying a name never allocates, because a publication copies maps of names.
 
-use alloc::boxed::Box;
 use alloc::string::{String, ToString};
-use alloc::sync::Arc;
-use core::cmp::Ordering;
 use core::fmt;
 use core::hash::{Hash, Hasher};
 use core::str::FromStr;
 
 use serde::{Deserialize, Serialize, Serializer};
+
+use crate::id_text::IdText;
 
 /// Reason why a text is not a valid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,11 +48,11 @@ macro_rules! label {
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
         #[serde(try_from = "String")]
-        pub struct $type(Arc<str>);
+        pub struct $type(IdText);
 
         impl Serialize for $type {
             fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_str(&self.0)
+                serializer.serialize_str(self.as_str())
             }
         }
 
@@ -61,16 +60,16 @@ macro_rules! label {
             /// Parses a name. Errors: it is not a DNS label (see the module).
             pub fn new(text: &str) -> Result<Self, NameError> {
                 check_label($what, text)?;
-                Ok(Self(text.into()))
+                Ok(Self(IdText::concat(&[text])))
             }
             /// Returns the name as text.
             pub fn as_str(&self) -> &str {
-                &self.0
+                self.0.as_str()
             }
         }
         impl fmt::Display for $type {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
+                f.write_str(self.as_str())
             }
         }
         impl FromStr for $type {
@@ -176,74 +175,38 @@ impl fmt::Display for RequestId {
 
 /// Id of a service, `namespace/name`, both DNS labels; the namespace is `default` if absent.
 ///
-/// Ids are ordered as their texts are. Many large maps have them as keys, so an id carries the
-/// beginning of its text, and most comparisons read no other memory.
-#[derive(Clone, Deserialize)]
+/// Ids are ordered as their full texts are.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(try_from = "String")]
 pub struct ServiceId {
-    head: u64,
-    /// Boxed, so that head and pointer take the room of an `Arc<str>`.
-    text: Arc<Box<str>>,
+    /// One of the three marks below, then the id as people write it.
+    ///
+    /// The mark keeps the order of the full texts, although the default namespace is left out.
+    key: IdText,
 }
 
-/// Characters in the head of a service's id.
-const HEAD_CHARACTERS: usize = 10;
-/// Bits of each of them.
-const CHARACTER_BITS: u32 = 6;
+/// Marks an id that sorts before those of the default namespace.
+const BEFORE_DEFAULT: &str = "0";
+/// Marks an id of the default namespace.
+const IN_DEFAULT: &str = "1";
+/// Marks an id that sorts after those of the default namespace.
+const AFTER_DEFAULT: &str = "2";
+/// Start of the full text of an id in the default namespace.
+const DEFAULT_PREFIX: &str = "default/";
 
-/// Returns a number that orders the texts of ids as far as it differs.
-///
-/// It has the text's side of the default namespace, and the first characters. Within that
-/// namespace they are those of the name. Zeros follow the end of the text.
-fn head_of(text: &str) -> u64 {
-    const DEFAULT: &str = "default/";
-    let (side, rest) = match text.strip_prefix(DEFAULT) {
-        Some(name) => (1, name),
-        None if text < DEFAULT => (0, text),
-        None => (2, text),
-    };
-    let code = |byte: u8| match byte {
-        b'a'..=b'z' => byte - b'a' + 14,
-        // `-`, `/` and the digits.
-        _ => byte - b'-' + 1,
-    };
-    let codes = rest.bytes().map(code).chain(core::iter::repeat(0)).take(HEAD_CHARACTERS);
-    codes.fold(side, |head, code| (head << CHARACTER_BITS) | u64::from(code))
-}
-
-impl Ord for ServiceId {
-    #[inline]
-    fn cmp(&self, other: &Self) -> Ordering {
-        let ends_in_head = self.head.trailing_zeros() >= CHARACTER_BITS;
-        match self.head.cmp(&other.head) {
-            Ordering::Equal if !ends_in_head && !Arc::ptr_eq(&self.text, &other.text) => {
-                self.text.cmp(&other.text)
-            }
-            order => order,
-        }
-    }
-}
-impl PartialOrd for ServiceId {
-    #[inline]
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl PartialEq for ServiceId {
-    #[inline]
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-impl Eq for ServiceId {}
 impl Hash for ServiceId {
+    /// Hashes the full text.
     fn hash<H: Hasher>(&self, hasher: &mut H) {
-        self.text.hash(hasher);
+        let (mark, shown) = self.key.as_str().split_at(1);
+        if mark == IN_DEFAULT {
+            hasher.write(DEFAULT_PREFIX.as_bytes());
+        }
+        shown.hash(hasher);
     }
 }
 impl fmt::Debug for ServiceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("ServiceId").field(&self.text).finish()
+        f.debug_tuple("ServiceId").field(&[self.namespace(), self.name()].join("/")).finish()
     }
 }
 
@@ -256,23 +219,30 @@ impl ServiceId {
         let (namespace, name) = text.split_once('/').unwrap_or((Self::DEFAULT_NAMESPACE, text));
         check_label("namespace", namespace)?;
         check_label("service name", name)?;
-        let text = [namespace, "/", name].concat();
-        Ok(Self { head: head_of(&text), text: Arc::new(text.into_boxed_str()) })
+        let key = if namespace == Self::DEFAULT_NAMESPACE {
+            [IN_DEFAULT, name]
+        } else if text < DEFAULT_PREFIX {
+            [BEFORE_DEFAULT, text]
+        } else {
+            [AFTER_DEFAULT, text]
+        };
+        Ok(Self { key: IdText::concat(&key) })
     }
 
     /// Returns the part before the slash.
     pub fn namespace(&self) -> &str {
-        self.text.split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
+        self.shown().split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
     }
 
     /// Returns the part after the slash.
     pub fn name(&self) -> &str {
-        self.text.split_once('/').map_or(&**self.text, |(_, name)| name)
+        let shown = self.shown();
+        shown.split_once('/').map_or(shown, |(_, name)| name)
     }
 
     /// Returns the id as people write it, without the default namespace.
     fn shown(&self) -> &str {
-        if self.namespace() == Self::DEFAULT_NAMESPACE { self.name() } else { &self.text }
+        &self.key.as_str()[1..]
     }
 }
 
@@ -340,6 +310,7 @@ mod tests {
         let id = ServiceId::new("shop").expect("valid");
         assert_eq!((id.namespace(), id.name()), ("default", "shop"));
         assert_eq!(id.to_string(), "shop");
+        assert_eq!(ServiceId::new("default/shop"), Ok(id));
         assert_eq!(ServiceId::new("eu/shop").expect("valid").to_string(), "eu/shop");
     }
 }

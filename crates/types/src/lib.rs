@@ -13,6 +13,7 @@ pub mod failpoint;
 pub mod generation;
 pub mod hash;
 pub mod id;
+mod id_text;
 pub mod logic_version;
 pub mod merkle;
 pub mod name;
