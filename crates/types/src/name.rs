@@ -14,6 +14,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt::{self, Write as _};
+use core::hash::{Hash, Hasher};
 use core::str::FromStr;
 
 use serde::{Deserialize, Serialize, Serializer};
@@ -34,7 +35,7 @@ pub(crate) const UNUSUAL: &str = "UnusualName";
 /// A fully qualified domain name in lower case, without the final dot.
 ///
 /// The root is the empty text, and is shown as `.`.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Deserialize)]
+#[derive(Debug, Clone, Deserialize)]
 #[serde(try_from = "String")]
 pub struct DnsName(Arc<str>);
 
@@ -179,14 +180,17 @@ impl DnsName {
     /// Returns this name with `label` before it. Errors: the result is too long, or the label is
     /// invalid.
     pub fn child(&self, label: &str) -> Result<Self, NameError> {
-        let text = alloc::format!("{label}.{}", self.0);
+        let length = label.len() + 1 + self.0.len();
         let plain = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-';
         let is_plain = (1..=63).contains(&label.len()) && label.bytes().all(plain);
         // The rest was checked when this name was made.
-        if is_plain && !self.0.is_empty() && text.len() + 2 <= MAX_LENGTH {
-            return Ok(Self(text.into()));
+        if is_plain && !self.0.is_empty() && length + 2 <= MAX_LENGTH {
+            let mut text = [b'.'; MAX_LENGTH];
+            text[..label.len()].copy_from_slice(label.as_bytes());
+            text[label.len() + 1..length].copy_from_slice(self.0.as_bytes());
+            return Ok(Self(str::from_utf8(&text[..length]).expect("names are ASCII").into()));
         }
-        Self::new(&text)
+        Self::new(&format!("{label}.{}", self.0))
     }
 }
 
@@ -256,6 +260,20 @@ fn bytes_of(text: &[u8]) -> impl Iterator<Item = u8> {
     })
 }
 
+impl PartialEq for DnsName {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        // Successive views share most names, and comparing the pointers reads no text.
+        Arc::ptr_eq(&self.0, &other.0) || self.0 == other.0
+    }
+}
+impl Eq for DnsName {}
+impl Hash for DnsName {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        self.0.hash(hasher);
+    }
+}
+
 impl Ord for DnsName {
     fn cmp(&self, other: &Self) -> Ordering {
         if Arc::ptr_eq(&self.0, &other.0) {
@@ -285,9 +303,11 @@ fn compare(a: &[u8], b: &[u8]) -> Ordering {
         start..rest + tail
     };
     let (a, b) = (&a[label(a, a_rest)], &b[label(b, b_rest)]);
-    match a.contains(&b'\\') || b.contains(&b'\\') {
-        true => bytes_of(a).cmp(bytes_of(b)),
-        false => a.cmp(b),
+    let same = a.iter().zip(b).take_while(|(x, y)| x == y).count();
+    match (a.get(same), b.get(same)) {
+        (Some(b'\\'), _) | (_, Some(b'\\')) => bytes_of(&a[same..]).cmp(bytes_of(&b[same..])),
+        // Within two escapes, the digits have the order of the bytes.
+        (x, y) => x.cmp(&y),
     }
 }
 
@@ -500,6 +520,18 @@ mod tests {
         assert!(sorted.is_sorted_by_key(|name| name.order_within(&apex)), "{sorted:?}");
         let below = name("b.a\\000.test");
         assert!(sorted[9] < below && below < sorted[10]);
+    }
+
+    #[test]
+    fn a_child_is_the_name_that_its_text_parses_to() {
+        let long = alloc::vec!["x".repeat(63); 3].join(".");
+        for parent in [DnsName::root(), name("a.test"), name("\\000.test"), name(&long)] {
+            for length in [1, 61, 62, 63, 64] {
+                let label = "b".repeat(length);
+                let parsed = DnsName::new(&alloc::format!("{label}.{}", parent.as_str()));
+                assert_eq!(parent.child(&label), parsed, "{label} below {parent}");
+            }
+        }
     }
 
     #[test]

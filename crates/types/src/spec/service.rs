@@ -15,7 +15,7 @@ use super::{
 };
 use crate::id::{EndpointName, ServiceId};
 use crate::logic_version::CNAME_FLATTENING;
-use crate::name::DnsName;
+use crate::name::{DnsName, MAX_LENGTH};
 
 /// DNS settings of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -171,6 +171,7 @@ impl Service {
     }
 
     fn validate_endpoints(&self) -> Result<(), SpecError> {
+        let name_length = self.dns.name.wire_len();
         let mut names = BTreeSet::new();
         for (_, endpoint) in self.endpoints() {
             let field = || format!("endpoints[{}]", endpoint.name);
@@ -180,7 +181,7 @@ impl Service {
             if endpoint.port == 0 {
                 return Err(spec_error(format!("{}.port", field()), "must be 1 to 65535"));
             }
-            if self.dns.name.child(endpoint.name.as_str()).is_err() {
+            if name_length + 1 + endpoint.name.as_str().len() > MAX_LENGTH {
                 return Err(spec_error(
                     field(),
                     "endpoint name and dns.name together exceed 253 characters",
