@@ -213,6 +213,25 @@ where
     })
 }
 
+/// Returns `true` if two names of types or parts are equal.
+///
+/// It runs for every written part. Most names are too short to be worth a call of `memcmp`.
+#[inline]
+fn same_name(a: &str, b: &str) -> bool {
+    #[inline]
+    fn same_ends<const N: usize>(a: &[u8], b: &[u8]) -> bool {
+        a.first_chunk::<N>() == b.first_chunk::<N>() && a.last_chunk::<N>() == b.last_chunk::<N>()
+    }
+    let (a, b) = (a.as_bytes(), b.as_bytes());
+    a.len() == b.len()
+        && match a.len() {
+            2..=3 => same_ends::<2>(a, b),
+            4..=7 => same_ends::<4>(a, b),
+            8..=16 => same_ends::<8>(a, b),
+            _ => a == b,
+        }
+}
+
 /// Initial capacity of an encoding; a longer one costs another allocation.
 const FIRST_BYTES: usize = 1024;
 
@@ -238,7 +257,11 @@ impl Flavor for Buffer {
 
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
         if !self.probes {
-            self.bytes.extend_from_slice(bytes);
+            match bytes {
+                // Most numbers and lengths have one byte.
+                [byte] => self.bytes.push(*byte),
+                _ => self.bytes.extend_from_slice(bytes),
+            }
             return Ok(());
         }
         let is_empty = bytes.iter().all(|byte| *byte == 0);

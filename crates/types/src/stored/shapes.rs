@@ -7,6 +7,8 @@
 //! Invariant: entries of a released version never change. A new part goes to the end of its type,
 //! with `@` and the present value of [`LOGIC_VERSION`](crate::stored::LOGIC_VERSION).
 
+use super::same_name;
+
 /// A part of a stored type: a field, or a variant with its fields.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Part {
@@ -57,7 +59,7 @@ pub fn shape_of(name: &str) -> Option<Shape> {
     loop {
         // A free slot stands for a place behind the last shape.
         let shape = SHAPES.get(SLOTS[slot] as usize)?;
-        if shape.name == name {
+        if same_name(shape.name, name) {
             return Some(*shape);
         }
         slot = (slot + 1) % SLOTS.len();

@@ -109,3 +109,17 @@ fn the_table_is_in_order_and_lists_nothing_twice() {
         assert!(shape.parts.iter().all(known), "{}: raise LOGIC_VERSION", shape.name);
     }
 }
+
+#[test]
+fn names_that_differ_in_any_byte_are_not_the_same() {
+    for length in 0..20 {
+        let name = "a".repeat(length);
+        assert!(same_name(&name, &name));
+        assert!(!same_name(&name, &"a".repeat(length + 1)));
+        for at in 0..length {
+            let mut other = name.clone();
+            other.replace_range(at..=at, "b");
+            assert!(!same_name(&name, &other), "{other}");
+        }
+    }
+}

@@ -10,7 +10,7 @@ use serde::ser::{
 use serde::{Serialize, Serializer};
 
 use super::shapes::{LOOSE, Part, Shape, shape_of};
-use super::{Context, Emptiness, Pass, version_of_empty};
+use super::{Context, Emptiness, Pass, same_name, version_of_empty};
 use crate::logic_version::BINARY_LABELS;
 use crate::name::UNUSUAL;
 
@@ -28,7 +28,7 @@ impl<'c, S> Writer<'c, S> {
     /// Returns the place and the parts of a variant.
     fn variant(&self, of: &'static str, place: u32, name: &'static str) -> (u32, Option<Shape>) {
         let Some(shape) = shape_of(of) else { return (place, None) };
-        let same = shape.parts.get(place as usize).filter(|part| part.name == name);
+        let same = shape.parts.get(place as usize).filter(|part| same_name(part.name, name));
         let listed = same.map(|part| (place, part)).or_else(|| shape.find(name));
         let Some((listed, part)) = listed else {
             self.context.unlisted.set(Some((of, name)));
@@ -225,12 +225,13 @@ impl Parts<'_> {
     fn takes(&mut self, name: &'static str, empty: Emptiness<'_>) -> Result<bool, &'static str> {
         let Some(shape) = self.shape else { return Ok(true) };
         let context = self.context;
-        if shape.parts.get(self.next).is_some_and(|part| part.name == name && part.since == 1) {
+        let next = shape.parts.get(self.next);
+        if next.is_some_and(|part| part.since == 1 && same_name(part.name, name)) {
             self.next += 1;
             return Ok(true);
         }
         let ahead = shape.parts.get(self.next..).unwrap_or_default();
-        if let Some(place) = ahead.iter().position(|part: &Part| part.name == name) {
+        if let Some(place) = ahead.iter().position(|part: &Part| same_name(part.name, name)) {
             self.next += place + 1;
             let part = &ahead[place];
             return Ok(part.is_known_to(context.version) && context.takes(empty, part.since));
