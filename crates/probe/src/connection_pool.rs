@@ -42,6 +42,19 @@ pub(crate) struct Origin {
     pub(crate) at: Instant,
     /// See [`ConnectionPool::terms`].
     pub(crate) terms: Option<u64>,
+    /// `true` if the server offered to keep the connection open for further requests.
+    pub(crate) has_keep_alive: bool,
+}
+
+impl Origin {
+    pub(crate) fn http(address: SocketAddr, at: Instant, terms: Option<u64>) -> Self {
+        Self { address, at, terms, has_keep_alive: true }
+    }
+
+    /// The connection of a TCP probe that has just passed. Its age counts from now.
+    pub(crate) fn tcp(address: SocketAddr) -> Self {
+        Self { address, at: Instant::now(), terms: None, has_keep_alive: false }
+    }
 }
 
 /// A prober's idle connections.
@@ -83,7 +96,7 @@ impl ConnectionPool {
     pub(crate) fn take(&self, target: &Target, terms: Option<u64>) -> Option<IdleConnection> {
         let (mut spare, _) = self.remove(target)?;
         let fits = spare.origin.terms == terms && spare.origin.at.elapsed() < LIFETIME;
-        (fits && spare.line.is_idle()).then_some(spare)
+        (spare.origin.has_keep_alive && fits && spare.line.is_idle()).then_some(spare)
     }
 
     /// Takes the connection of a target in any state, with its share of the descriptors.
@@ -151,7 +164,7 @@ mod tests {
     async fn spare(listener: &TcpListener) -> IdleConnection {
         let address = listener.local_addr().expect("bound");
         let line = Line::plain(TcpStream::connect(address).await.expect("it listens").into());
-        IdleConnection { line, origin: Origin { address, at: Instant::now(), terms: None } }
+        IdleConnection { line, origin: Origin::http(address, Instant::now(), None) }
     }
 
     #[tokio::test]
@@ -165,7 +178,7 @@ mod tests {
         stream.peek(&mut [0]).await.expect("it arrives");
         let mut plain = Plain::unwatched(stream.into_std().expect("it is open"));
         plain.read_u8().await.expect("it has arrived");
-        let origin = Origin { address, at: Instant::now(), terms: None };
+        let origin = Origin::http(address, Instant::now(), None);
         let spares = Arc::new(ConnectionPool::default());
         spares.keep(&target("a"), IdleConnection { line: Line::plain(plain), origin });
         server.write_all(b"more").await.expect("it is open");

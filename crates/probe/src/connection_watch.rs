@@ -6,6 +6,8 @@
 //! ```
 //!
 //! A close alone means little, because servers close idle connections after a timeout and at each reload.
+//! The server of a TCP check has not offered to keep the connection. If it closes right after the probe, it does not
+//! hold idle connections, and there is no reconnect.
 //!
 //! Invariants:
 //!
@@ -30,6 +32,8 @@ use crate::trace::Stop;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a reconnect stays open. A dying process may close its listener after its connections.
 const GRACE: Duration = Duration::from_millis(200);
+/// How long a connection without keep-alive must outlast its probe before a close means anything.
+const MIN_IDLE: Duration = Duration::from_millis(200);
 
 /// The latest reconnect to each address: when it ended, and whether it failed.
 #[derive(Debug, Default)]
@@ -41,7 +45,7 @@ impl Reconnects {
         let Some((IdleConnection { line, origin }, _descriptor)) = pool.remove(target) else {
             return false;
         };
-        if !line.closed().await {
+        if !line.closed().await || !origin.has_keep_alive && origin.at.elapsed() < MIN_IDLE {
             return false;
         }
         let (closed_at, latest) = (Instant::now(), self.0.entry(&origin.address));

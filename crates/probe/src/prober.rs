@@ -63,7 +63,11 @@ impl ProbeSpec {
     }
 
     pub(crate) fn watches_connection(&self) -> bool {
-        matches!(&self.check.kind, CheckKind::Http(http) if http.watch_connection)
+        match &self.check.kind {
+            CheckKind::Http(http) => http.watch_connection,
+            CheckKind::Tcp(tcp) => tcp.watch_connection,
+            _ => false,
+        }
     }
 
     /// Returns `true` if the connection of a passing request stays open, to be reused or watched.

@@ -130,7 +130,7 @@ struct Flat {
     /// HTTP/1.1 only. Example check: `type: http, reuse_connection: true`.
     #[serde(skip_serializing_if = "Option::is_none")]
     reuse_connection: Option<bool>,
-    /// http, https: an idle connection [detects a crash at once](#service-detect-a-crash-at-once); HTTP/1.1 only.
+    /// http, https, tcp: an idle connection [detects a crash at once](#service-detect-a-crash-at-once); not with HTTP/2.
     /// Example check: `type: http, watch_connection: true, confirm: 300ms`.
     #[serde(skip_serializing_if = "Option::is_none")]
     watch_connection: Option<bool>,
@@ -298,7 +298,7 @@ impl Flat {
             ("max_latency", self.max_latency.is_some(), &[Http, Https, Icmp]),
             ("follow_redirects", self.follow_redirects.is_some(), WEB),
             ("reuse_connection", self.reuse_connection.is_some(), WEB),
-            ("watch_connection", self.watch_connection.is_some(), WEB),
+            ("watch_connection", self.watch_connection.is_some(), &[Http, Https, Tcp]),
             ("body", self.body.is_some(), WEB),
             ("cookies", self.cookies.is_some(), WEB),
             ("oauth2", self.oauth2.is_some(), WEB),

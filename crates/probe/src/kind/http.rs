@@ -202,7 +202,7 @@ impl Hop {
         sent.map_err(|error| broken(Phase::FirstByte, &error))?;
         give_way().await;
         let (answer, line) = line.answer(course.trace, &self.method, upto).await?;
-        let origin = course.trace.address.map(|address| Origin { address, at, terms });
+        let origin = course.trace.address.map(|address| Origin::http(address, at, terms));
         Ok((answer, line.zip(origin).map(|(line, origin)| IdleConnection { line, origin })))
     }
 

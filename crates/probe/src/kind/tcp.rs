@@ -9,8 +9,10 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
 use crate::connect::broken;
+use crate::connection_pool::{IdleConnection, Origin};
 use crate::dialogue::{Dialogue, Transport};
 use crate::expect::{contains, excerpt};
+use crate::http1_connection::Line;
 use crate::prober::ProbeContext;
 use crate::proxy_protocol;
 use crate::trace::{Step, Trace, failed};
@@ -26,15 +28,26 @@ pub(crate) async fn probe(
     check: &TcpCheck,
 ) -> Step {
     let port = check.port.unwrap_or(endpoint.port);
-    let stream = course.connect(&endpoint.address, port).await?;
-    if check.is_plain() {
-        return exchange(course.trace, stream, check).await;
+    let mut stream = course.connect(&endpoint.address, port).await?;
+    let line = if check.is_plain() {
+        exchange(course.trace, &mut stream, check).await?;
+        Line::plain(stream.into())
+    } else {
+        Box::pin(converse(course, stream, check)).await?
+    };
+    if let Some(address) = course.trace.address.filter(|_| check.watch_connection) {
+        let idle = IdleConnection { line, origin: Origin::tcp(address) };
+        course.net.spares.keep(&course.spec.target, idle);
     }
-    Box::pin(converse(course, stream, check)).await
+    Ok(())
 }
 
-/// Sends the PROXY header, and runs the steps before and after the TLS handshake.
-async fn converse(course: &mut ProbeContext<'_>, mut tcp: TcpStream, check: &TcpCheck) -> Step {
+/// Sends the PROXY header, and runs the steps before and after the TLS handshake. Returns the connection.
+async fn converse(
+    course: &mut ProbeContext<'_>,
+    mut tcp: TcpStream,
+    check: &TcpCheck,
+) -> Step<Line> {
     if let Some(version) = check.proxy_protocol {
         proxy_protocol::send(course.trace, &mut tcp, version).await?;
     }
@@ -44,14 +57,16 @@ async fn converse(course: &mut ProbeContext<'_>, mut tcp: TcpStream, check: &Tcp
     let mut dialogue = Dialogue::new(&net.patterns, PROMPT_PAUSE.min(course.spec.timeout / 16));
     let Some(options) = &check.tls else {
         dialogue.run(course.trace, &mut ByteStream(&mut tcp), &check.dialogue).await?;
-        return exchange(course.trace, tcp, check).await;
+        exchange(course.trace, &mut tcp, check).await?;
+        return Ok(Line::plain(tcp.into()));
     };
     let upgrade = check.dialogue.iter().position(|step| step.action == DialogueAction::StartTls);
     let (before, after) = check.dialogue.split_at(upgrade.map_or(0, |place| place + 1));
     dialogue.run(course.trace, &mut ByteStream(&mut tcp), before).await?;
     let mut tls = course.start_tls(tcp, options).await?;
     dialogue.run(course.trace, &mut ByteStream(&mut tls), after).await?;
-    exchange(course.trace, tls, check).await
+    exchange(course.trace, &mut tls, check).await?;
+    Ok(Line::secure(tls))
 }
 
 /// Hides the last word of each line unless it is a keyword: a server may quote a rejected login.

@@ -5,19 +5,26 @@ use std::time::Duration;
 
 use holdfast_failover::sample::Finding;
 use holdfast_probe::{AddressPolicy, NetProber, ProbeSpec, Prober as _};
-use holdfast_types::spec::{CheckKind, HttpCheck};
+use holdfast_types::spec::{
+    CheckKind, DialogueAction, DialogueStep, HttpCheck, ProxyProtocol, TcpCheck,
+};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
+use tokio_rustls::TlsAcceptor;
 
-use crate::fixture::{clock, endpoint, http, spec};
+use crate::fixture::{clock, endpoint, http, spec, tcp, trusting};
+use crate::servers::Authority;
 
 const KEEP_ALIVE: &str = "HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nok";
 
 /// Returns a listener, a prober, and a watching probe of that listener.
 async fn start(check: HttpCheck) -> (TcpListener, NetProber, Arc<ProbeSpec>) {
+    start_kind(CheckKind::Http(HttpCheck { watch_connection: true, ..check })).await
+}
+
+async fn start_kind(kind: CheckKind) -> (TcpListener, NetProber, Arc<ProbeSpec>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("loopback has a free port");
     let at = listener.local_addr().expect("bound");
-    let kind = CheckKind::Http(HttpCheck { watch_connection: true, ..check });
     let policy = AddressPolicy { allow_loopback: true, ..Default::default() };
     let spec = spec(endpoint("a", at), kind, Duration::from_secs(20));
     (listener, NetProber::new(policy, clock()), Arc::new(spec))
@@ -93,4 +100,102 @@ async fn every_probe_opens_a_new_connection() {
         let _second = pass(&listener, &prober, &spec, KEEP_ALIVE).await;
         assert!(first.read_u8().await.is_err(), "it is closed, without a second request");
     }
+}
+
+const BANNER: &[u8] = b"220 ready\r\n";
+
+fn watched(check: TcpCheck) -> CheckKind {
+    CheckKind::Tcp(TcpCheck { watch_connection: true, ..check })
+}
+
+/// Accepts a connection, and sends the banner.
+async fn greet(listener: &TcpListener) -> TcpStream {
+    let (mut stream, _) = listener.accept().await.expect("the observer connects");
+    stream.write_all(BANNER).await.expect("it is open");
+    stream
+}
+
+/// Lets one TCP probe pass and a second go by, and returns the server's side of the connection.
+async fn pass_and_idle<S>(
+    prober: &NetProber,
+    spec: &Arc<ProbeSpec>,
+    serve: impl Future<Output = S>,
+) -> S {
+    let (sample, stream) = tokio::join!(prober.probe(spec.clone()), serve);
+    assert_eq!(sample.finding, Finding::Pass);
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(1)).await;
+    tokio::time::resume();
+    stream
+}
+
+#[tokio::test]
+async fn a_crash_of_a_tcp_server_is_a_hint() {
+    let step = DialogueStep { action: DialogueAction::Expect, data: "^220 ".into() };
+    for check in [
+        tcp(),
+        TcpCheck { send: "PING".into(), expect: "220".into(), ..tcp() },
+        TcpCheck { dialogue: vec![step], proxy_protocol: Some(ProxyProtocol::V2), ..tcp() },
+    ] {
+        let (listener, prober, spec) = start_kind(watched(check)).await;
+        let stream = pass_and_idle(&prober, &spec, greet(&listener)).await;
+        drop((listener, stream));
+        assert!(prober.watch(&spec.target).await, "{:?}", spec.check.kind);
+    }
+}
+
+#[tokio::test]
+async fn a_crash_of_a_tcp_server_with_tls_is_a_hint() {
+    let authority = Authority::new();
+    let tls = TlsAcceptor::from(Arc::new(authority.server("shop.test", (2027, 6, 1), &[])));
+    let check = TcpCheck { tls: Some(trusting(&authority.pem)), ..tcp() };
+    let (listener, prober, spec) = start_kind(watched(check)).await;
+    let serve = async {
+        let (stream, _) = listener.accept().await.expect("the probe connects");
+        tls.accept(stream).await.expect("the handshake succeeds")
+    };
+    let stream = pass_and_idle(&prober, &spec, serve).await;
+    drop((listener, stream));
+    assert!(prober.watch(&spec.target).await);
+}
+
+#[tokio::test]
+async fn a_tcp_connection_is_held_only_on_request() {
+    let (listener, prober, spec) = start_kind(CheckKind::Tcp(tcp())).await;
+    let (mut stream, _) = pass_and_idle(&prober, &spec, listener.accept()).await.expect("accepted");
+    assert!(stream.read_u8().await.is_err(), "the observer closes");
+    drop((listener, stream));
+    assert!(!prober.watch(&spec.target).await);
+}
+
+#[tokio::test]
+async fn a_banner_and_an_idle_timeout_are_no_hint() {
+    let (listener, prober, spec) = start_kind(watched(tcp())).await;
+    drop(pass_and_idle(&prober, &spec, greet(&listener)).await);
+    let (is_hint, _reconnect) = tokio::join!(prober.watch(&spec.target), greet(&listener));
+    assert!(!is_hint);
+}
+
+#[tokio::test]
+async fn the_watch_of_a_tcp_server_that_keeps_sending_ends_without_a_hint() {
+    let (listener, prober, spec) = start_kind(watched(tcp())).await;
+    let mut stream = pass_and_idle(&prober, &spec, greet(&listener)).await;
+    // A reconnect would be refused, which is a hint.
+    drop(listener);
+    let flood = async { while stream.write_all(&[b'x'; 4096]).await.is_ok() {} };
+    let (is_hint, ()) = tokio::join!(prober.watch(&spec.target), flood);
+    assert!(!is_hint);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_tcp_server_that_closes_right_after_the_probe_gets_no_reconnect() {
+    // The paused clock stands still while a blocking task runs.
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    tokio::task::spawn_blocking(move || released.recv());
+    let (listener, prober, spec) = start_kind(watched(tcp())).await;
+    let (sample, stream) = tokio::join!(prober.probe(spec.clone()), greet(&listener));
+    assert_eq!(sample.finding, Finding::Pass);
+    // A reconnect would be refused, which is a hint.
+    drop((listener, stream));
+    assert!(!prober.watch(&spec.target).await);
 }

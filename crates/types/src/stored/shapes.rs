@@ -662,7 +662,7 @@ const SHAPES: &[Shape] = shapes! {
     SwitchoverPhase [ Check Demote Fence ]
     SwitchoverRules { hook max_lag }
     Target { service endpoint check }
-    TcpCheck { port send expect tls @18 dialogue @18 proxy_protocol @18 }
+    TcpCheck { port send expect tls @18 dialogue @18 proxy_protocol @18 watch_connection @18 }
     TlsCheck { port options }
     TlsOptions { server_name ca_pem verify min_days_left client_pem @3 }
     TokenScope { allow on }

@@ -93,6 +93,7 @@ impl Flat {
                 (self.send, expect.received) = (bytes(&tcp.send), bytes(&tcp.expect));
                 self.dialogue = tcp.dialogue.iter().map(Into::into).collect();
                 self.proxy_protocol = tcp.proxy_protocol.map(proxy_version);
+                self.watch_connection = tcp.watch_connection.then_some(true);
             }
             CheckKind::Udp(udp) => {
                 (self.send, expect.received) = (bytes(&udp.send), bytes(&udp.expect))

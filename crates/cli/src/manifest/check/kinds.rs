@@ -124,6 +124,7 @@ impl Flat {
             expect: bytes(expect.received),
             tls: tls.or_else(|| upgrades.then(trusting)),
             dialogue,
+            watch_connection: self.watch_connection.unwrap_or(false),
         })
     }
 

@@ -74,7 +74,8 @@ impl Route<'_> {
             Either::Right(stream) => Line::secure(*stream),
         };
         let (answer, line) = round_trip(course, line, &request, &hop.method, upto).await?;
-        let origin = owner.and(course.trace.address).map(|address| Origin { address, at, terms });
+        let origin =
+            owner.and(course.trace.address).map(|address| Origin::http(address, at, terms));
         Ok((answer, line.zip(origin).map(|(line, origin)| IdleConnection { line, origin })))
     }
 

@@ -89,6 +89,9 @@ pub struct TcpCheck {
     pub dialogue: Vec<DialogueStep>,
     /// PROXY protocol header that the check sends first.
     pub proxy_protocol: Option<ProxyProtocol>,
+    /// `true` if the connection of a passing probe stays open, so that a crash of the server starts
+    /// the next probe at once.
+    pub watch_connection: bool,
 }
 
 fn validate_exchange(field: String, send: &[u8], expect: &[u8]) -> Result<(), SpecError> {

@@ -29,7 +29,7 @@ message!(spec::HttpProxy => pb::HttpProxy { url, headers: Vec<Header> });
 message!(spec::DialogueStep => pb::DialogueStep { action: Nested, data });
 message!(spec::TcpCheck => pb::TcpCheck {
     port: Option<Narrow>, send, expect, tls: Option<Nested>, dialogue: List,
-    proxy_protocol: Option<Nested>,
+    proxy_protocol: Option<Nested>, watch_connection,
 });
 message!(spec::UdpCheck => pb::UdpCheck { port: Option<Narrow>, send, expect });
 message!(spec::IcmpCheck => pb::IcmpCheck {

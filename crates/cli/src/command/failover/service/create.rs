@@ -43,6 +43,9 @@ pub(crate) struct Args {
     /// Health check: tcp, http[:PATH] or https[:PATH].
     #[arg(long, default_value = "tcp", value_name = "CHECK")]
     check: CheckArg,
+    /// Keep an idle connection open to detect a crash at once, if the server tolerates that. HTTP checks always do.
+    #[arg(long)]
+    watch_connection: bool,
     /// Time between probes [default: 10s].
     #[arg(long, value_parser = parse_duration, value_name = "DURATION")]
     interval: Option<Duration>,
@@ -189,7 +192,9 @@ impl Args {
         // The default gap is a tenth of the interval, which may be shorter.
         let is_slow = self.interval.is_none_or(|interval| interval / 10 > CONFIRM);
         let confirm = span("confirm", is_slow.then_some(CONFIRM));
-        let watch = if protocol == "tcp" { "" } else { ", watch_connection: true" };
+        // Only HTTP lets a server decline an idle connection.
+        let watches = self.watch_connection || protocol != "tcp";
+        let watch = if watches { ", watch_connection: true" } else { "" };
         let keys = format!("name: {protocol}, type: {protocol}{path}{interval}{confirm}{watch}");
         lines.push(format!("  checks:\n    - {{ {keys} }}\n"));
         lines.join("\n")
@@ -227,9 +232,10 @@ mod tests {
     }
 
     #[test]
-    fn new_checks_confirm_quickly_and_only_http_holds_a_connection() {
+    fn new_checks_confirm_quickly_and_tcp_holds_a_connection_only_on_request() {
         for (options, want) in [
             ("", "type: tcp, confirm: 300ms }"),
+            ("--watch-connection", "type: tcp, confirm: 300ms, watch_connection: true }"),
             ("--check https", "type: https, confirm: 300ms, watch_connection: true }"),
             ("--check http --interval 1s", "type: http, interval: 1s, watch_connection: true }"),
         ] {
