@@ -43,8 +43,16 @@ pub(crate) struct Args {
     #[arg(long, default_value = "100ms", value_parser = super::duration)]
     confirm: Duration,
     /// Use the check that `holdfast service create` writes for this protocol.
-    #[arg(long, value_parser = ["http", "tcp"], conflicts_with_all = ["interval", "confirm", "peer"])]
-    created: Option<String>,
+    #[arg(long, value_enum, conflicts_with_all = ["interval", "confirm", "peer"])]
+    created: Option<Created>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Created {
+    Http,
+    Tcp,
+    /// TCP with `--watch-connection`.
+    TcpWatched,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -56,8 +64,8 @@ enum Peer {
 pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let timeout = (args.interval / 2).min(SECOND);
     let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: FALL };
-    let (probing, check) = match &args.created {
-        Some(protocol) => created_check(setup, protocol).await?,
+    let (probing, check) = match args.created {
+        Some(created) => created_check(setup, created).await?,
         None => (probing, spec::http(probing)),
     };
     let mut stage = Stage::with_check(setup, check, &Shape::three()).await?;
@@ -95,10 +103,14 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
 }
 
 /// Asks the measured binary for the check of a new service.
-async fn created_check(setup: &Setup, protocol: &str) -> Result<(Probing, pb::Check)> {
-    let line = format!(
-        "service create {SERVICE} --external --pool a={A}:80 --check {protocol} --dry-run -o json"
-    );
+async fn created_check(setup: &Setup, created: Created) -> Result<(Probing, pb::Check)> {
+    let options = match created {
+        Created::Http => "--check http",
+        Created::Tcp => "--check tcp",
+        Created::TcpWatched => "--check tcp --watch-connection",
+    };
+    let line =
+        format!("service create {SERVICE} --external --pool a={A}:80 {options} --dry-run -o json");
     let done = Command::new(&setup.binary).args(line.split(' ')).output().await;
     let done = done.with_context(|| format!("cannot run {}", setup.binary.display()))?;
     ensure!(done.status.success(), "{line}: {}", String::from_utf8_lossy(&done.stderr));
@@ -113,9 +125,12 @@ async fn created_check(setup: &Setup, protocol: &str) -> Result<(Probing, pb::Ch
         confirm: time("confirm")?,
         fall: written["fall"].as_u64().context("the check has no fall")?.try_into()?,
     };
-    let mut check = if protocol == "tcp" { spec::tcp(probing) } else { spec::http(probing) };
-    if let Some(pb::check::Kind::Http(http)) = &mut check.kind {
-        http.watch_connection = written["watch_connection"].as_bool().unwrap_or(false);
+    let mut check = if created == Created::Http { spec::http(probing) } else { spec::tcp(probing) };
+    let watches = written["watch_connection"].as_bool().unwrap_or(false);
+    match &mut check.kind {
+        Some(pb::check::Kind::Http(http)) => http.watch_connection = watches,
+        Some(pb::check::Kind::Tcp(tcp)) => tcp.watch_connection = watches,
+        _ => {}
     }
     Ok((probing, check))
 }
