@@ -16,6 +16,7 @@ use std::time::Duration;
 use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_types::DnsName;
 use holdfast_types::spec::Address;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use socket2::{Domain, Protocol, Socket, Type};
 use tokio::net::TcpStream;
@@ -89,6 +90,7 @@ impl ProbeContext<'_> {
     /// Connects to a host for a request that follows at once. Returns how many of its bytes are sent already.
     ///
     /// With one address, the request carries the last acknowledgement of the handshake. That saves both sides a packet.
+    /// An empty request only connects.
     pub(crate) async fn connect_for(
         &mut self,
         host: &Address,
@@ -101,7 +103,10 @@ impl ProbeContext<'_> {
                 self.trace.enter(Phase::Connect);
                 self.trace.address = Some(address);
                 self.trace.wait_for(Awaited::Connection(address));
-                let begun = connect_and_send(address, request).await;
+                let begun = match request {
+                    [] => connect_only(address).await.map(|stream| (stream, 0)),
+                    _ => connect_and_send(address, request).await,
+                };
                 let (stream, sent) =
                     begun.inspect_err(|stop| self.trace.note(|| stop.to_string()))?;
                 (address, stream, sent)
@@ -195,7 +200,31 @@ fn gravest(stops: Vec<Stop>) -> Stop {
 
 pub(crate) async fn connect_to(address: SocketAddr) -> Step<TcpStream> {
     let begun = begin(address, |_| Ok(())).map_err(|error| refused_here(&error, address))?;
-    established(begun).await.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
+    established(begun).await.map_err(|error| connect_error(&error, address))
+}
+
+/// Connects. The runtime registers the socket only if the handshake has to be waited for.
+async fn connect_only(address: SocketAddr) -> Step<Plain> {
+    let begun = begin(address, |_| Ok(())).map_err(|error| refused_here(&error, address))?;
+    give_way().await;
+    let connected = match is_established(&begun) {
+        Ok(true) => Ok(Plain::unwatched(begun)),
+        Ok(false) => established(begun).await.map(Plain::from),
+        Err(error) => Err(error),
+    };
+    connected.map_err(|error| connect_error(&error, address))
+}
+
+/// Returns `true` if a handshake is known to be complete, without waiting. Errors: it has failed.
+fn is_established(begun: &std::net::TcpStream) -> io::Result<bool> {
+    let mut sockets = [PollFd::new(begun, PollFlags::OUT)];
+    if poll(&mut sockets, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) != Ok(1) {
+        return Ok(false);
+    }
+    if sockets[0].revents() == PollFlags::OUT {
+        return Ok(true);
+    }
+    begun.take_error()?.map_or(Ok(false), Err)
 }
 
 /// Connects, and sends as much of a request as the kernel takes at once.
@@ -214,7 +243,7 @@ async fn connect_and_send(address: SocketAddr, request: &[u8]) -> Step<(Plain, u
         }
         Err(error) => Err(error),
     };
-    connected.map_err(|error| error_at(Phase::Connect, &error, &address.to_string()))
+    connected.map_err(|error| connect_error(&error, address))
 }
 
 /// Sets `TCP_QUICKACK`. A kernel without the option only sends one packet more, or acknowledges later.
@@ -257,7 +286,7 @@ pub(crate) fn refused_here(error: &io::Error, address: SocketAddr) -> Stop {
     use io::ErrorKind as K;
     // On loopback the other side's refusal can come at once.
     if matches!(error.kind(), K::ConnectionRefused | K::ConnectionReset | K::TimedOut) {
-        return error_at(Phase::Connect, error, &address.to_string());
+        return connect_error(error, address);
     }
     // An IPv6 address that cannot be assigned is one that this node lacks; for IPv4 it is a port.
     let lacks_port = error.kind() == K::AddrNotAvailable && address.is_ipv4();
@@ -273,8 +302,9 @@ pub(crate) fn broken(phase: Phase, error: &io::Error) -> Stop {
     known.unwrap_or_else(|| failed(phase, kind_of(error), error.to_string()))
 }
 
-fn error_at(phase: Phase, error: &io::Error, whose: &str) -> Stop {
-    local(error).unwrap_or_else(|| failed(phase, kind_of(error), format!("{whose}: {error}")))
+fn connect_error(error: &io::Error, address: SocketAddr) -> Stop {
+    let failure = || failed(Phase::Connect, kind_of(error), format!("{address}: {error}"));
+    local(error).unwrap_or_else(failure)
 }
 
 fn kind_of(error: &io::Error) -> FailureKind {
@@ -322,6 +352,25 @@ mod tests {
             Stop::Abstain(why) => Some(why.kind),
             Stop::Fail(_) => None,
         }
+    }
+
+    #[cfg(target_os = "linux")]
+    #[tokio::test]
+    async fn a_handshake_passes_only_once_it_is_complete() {
+        use futures_util::FutureExt as _;
+
+        let listener = Socket::new(Domain::IPV4, Type::STREAM, None).expect("a socket");
+        listener.bind(&SocketAddr::from((Ipv4Addr::LOCALHOST, 0)).into()).expect("a free port");
+        let address = listener.local_addr().expect("bound").as_socket().expect("IPv4");
+        let refused = format!("{address}: {}", os(111));
+        let refused = failed(Phase::Connect, FailureKind::Refused, refused);
+        assert_eq!(connect_only(address).await.err(), Some(refused));
+
+        // The accept queue holds one connection, and the kernel ignores further handshakes.
+        listener.listen(0).expect("bound");
+        let _queued = connect_only(address).await.expect("the queue has room");
+        poll(&mut [PollFd::new(&listener, PollFlags::IN)], None).expect("it is queued");
+        assert!(connect_only(address).now_or_never().is_none());
     }
 
     #[test]

@@ -26,6 +26,9 @@ pub(crate) async fn probe(mut course: ProbeContext<'_>, spec: &ProbeSpec) -> Ste
     match &spec.check.kind {
         CheckKind::Http(check) if check.is_plain() => http::probe(&mut course, spec, check).await,
         CheckKind::Http(check) => Box::pin(http::probe_session(&mut course, check)).await,
+        CheckKind::Tcp(check) if tcp::only_connects(&course, check) => {
+            tcp::handshake(&mut course, endpoint, check).await
+        }
         CheckKind::Tcp(check) => Box::pin(tcp::probe(&mut course, endpoint, check)).await,
         CheckKind::Grpc(check) => Box::pin(grpc::probe(&mut course, endpoint, check)).await,
         CheckKind::Dns(check) => Box::pin(dns::probe(&mut course, endpoint, check)).await,

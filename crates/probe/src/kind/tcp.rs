@@ -100,6 +100,21 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> Transport for ByteStream<S> {
     }
 }
 
+/// Returns `true` if a probe has no use for its connection.
+pub(crate) fn only_connects(course: &ProbeContext<'_>, check: &TcpCheck) -> bool {
+    let is_silent = check.is_plain() && check.send.is_empty() && check.expect.is_empty();
+    is_silent && !course.spec.watches_connection()
+}
+
+/// Passes as soon as the handshake is complete.
+pub(crate) async fn handshake(
+    course: &mut ProbeContext<'_>,
+    endpoint: &Endpoint,
+    check: &TcpCheck,
+) -> Step {
+    course.connect_for(&endpoint.address, check.port.unwrap_or(endpoint.port), &[]).await.map(drop)
+}
+
 async fn write(stream: &mut (impl AsyncWrite + Unpin), data: &[u8]) -> Step {
     stream.write_all(data).await.map_err(|error| broken(Phase::Send, &error))?;
     stream.flush().await.map_err(|error| broken(Phase::Send, &error))
