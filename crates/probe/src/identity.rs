@@ -4,13 +4,14 @@
 //! round, and each records its samples in its own sampler.
 
 use holdfast_types::spec::{Check, CheckKind, Endpoint};
+use holdfast_types::stored::{self, Encoded, LOGIC_VERSION};
 use sha2::{Digest as _, Sha256};
 
 use crate::prober::ProbeSpec;
 
 /// A hash of everything that determines the result and the timing of a probe.
 ///
-/// All observers compute the same value, so they still take turns.
+/// It hashes the stored encoding, so all observers compute the same value and still take turns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ProbeIdentity([u8; 16]);
 
@@ -57,8 +58,14 @@ impl ProbeIdentity {
         let names = (target.service.namespace(), sends_service_name.then_some(service));
         let destination = (address, port, probe, needs_ipv4);
         let timing = (interval, timeout, fall, confirm);
+        let Encoded { bytes, version, beyond, lost, .. } =
+            stored::encode(&(names, destination, kind, timing), LOGIC_VERSION);
+        // Probes that differ in a part that the bytes lack would look identical.
+        if beyond || lost {
+            return None;
+        }
         let hash: [u8; 32] =
-            Sha256::digest(format!("{:?}", (names, destination, kind, timing))).into();
+            Sha256::new().chain_update(version.to_be_bytes()).chain_update(bytes).finalize().into();
         Some(Self(std::array::from_fn(|place| hash[place])))
     }
 
