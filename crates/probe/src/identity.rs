@@ -33,7 +33,7 @@ impl ProbeIdentity {
             effect: _,
             address: _,
             weight_percent: _,
-        } = check;
+        } = &**check;
         if kind.has_side_effects() || latency_factor.is_some() {
             return None;
         }

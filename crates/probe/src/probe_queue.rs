@@ -12,11 +12,12 @@ use holdfast_failover::input::LatencyThresholds;
 use holdfast_failover::observation::Target;
 use holdfast_failover::stagger::Stagger;
 use holdfast_failover::status::{Agent, ServiceStatus};
-use holdfast_types::spec::{Check, CheckKind, Service};
+use holdfast_types::spec::{CheckKind, Service};
 use holdfast_types::{AgentId, AgentName, RegionName, ServiceId, SharedMap, Timestamp};
 use tokio::time::Instant;
 
 use crate::cadence::{Cadence, ObserverPhase, seed};
+use crate::shared_check::SharedCheck;
 use crate::slot::{Slot, TargetSpec};
 
 /// A smaller step of the wall clock does not move the turns.
@@ -217,7 +218,9 @@ impl ProbeQueue {
             targets.retain(|target, _| own.contains(&target.endpoint));
         }
         let position = self.vantage.as_ref().map_or(0, |vantage| vantage.position);
-        for asked in targets.values_mut() {
+        // Mutable access copies a check.
+        for asked in targets.values_mut().filter(|it| matches!(it.check.kind, CheckKind::Promql(_)))
+        {
             if let CheckKind::Promql(promql) = &mut asked.check.kind {
                 let first = position.checked_rem(promql.servers.len()).unwrap_or(0);
                 promql.servers.rotate_left(first);
@@ -335,13 +338,18 @@ fn depends_on_vantage(service: &Service) -> bool {
 fn targets_of(status: &ServiceStatus) -> BTreeMap<Target, TargetSpec> {
     let service = &status.spec;
     let mut targets = BTreeMap::new();
+    let is_probed = |check: &SharedCheck| !matches!(check.kind, CheckKind::Heartbeat(_));
+    let probed: Vec<SharedCheck> = SharedCheck::all_of(service).filter(is_probed).collect();
+    if probed.is_empty() {
+        return targets;
+    }
     let known: BTreeMap<_, _> =
         status.endpoints.iter().map(|known| (&known.endpoint, &known.checks)).collect();
     for (_, endpoint) in service.endpoints() {
         for marked in known.get(&endpoint.name).copied().into_iter().flatten() {
-            let check = service.checks.iter().find(|check| check.name == marked.check);
-            let probed = |check: &&Check| !matches!(check.kind, CheckKind::Heartbeat(_));
-            let Some(check) = check.filter(probed) else { continue };
+            let Some(check) = probed.iter().find(|check| check.name == marked.check) else {
+                continue;
+            };
             let target = Target {
                 service: service.id.clone(),
                 endpoint: endpoint.name.clone(),

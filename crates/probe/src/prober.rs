@@ -18,7 +18,7 @@ use holdfast_failover::sample::{
     Abstention, AbstentionKind, Failure, FailureKind, Finding, Sample,
 };
 use holdfast_types::seam::Clock;
-use holdfast_types::spec::{Address, Check, CheckKind, Endpoint, HttpCheck};
+use holdfast_types::spec::{Address, CheckKind, Endpoint, HttpCheck};
 use holdfast_types::{DnsName, Timestamp};
 use tokio::time::{Instant, timeout_at};
 
@@ -36,6 +36,7 @@ use crate::kind::http::Tokens;
 use crate::kind::transaction::Cleanups;
 use crate::names::{Missing, Names};
 use crate::policy::AddressPolicy;
+use crate::shared_check::SharedCheck;
 use crate::tls::TlsClients;
 use crate::trace::{ProbeReport, Step, Stop, Trace};
 
@@ -51,7 +52,7 @@ pub struct ProbeSpec {
     /// `true` if a host name with IPv4 addresses has to pass at one of those.
     pub needs_ipv4: bool,
     /// The check that the endpoint has to pass.
-    pub check: Check,
+    pub check: SharedCheck,
     /// The time limit of the probe, at most the check's timeout.
     pub timeout: Duration,
 }

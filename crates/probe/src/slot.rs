@@ -9,7 +9,7 @@ use holdfast_failover::probe_round::RoundPlan;
 use holdfast_failover::sample::{AbstentionKind, FailureKind, Finding, Sample};
 use holdfast_failover::sampler::{Recorded, Sampler};
 use holdfast_types::DnsName;
-use holdfast_types::spec::{Check, CheckKind, Endpoint};
+use holdfast_types::spec::{CheckKind, Endpoint};
 use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
@@ -22,6 +22,7 @@ use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
 use crate::identity::ProbeIdentity;
 use crate::prober::{ProbeSpec, Prober};
 use crate::sentinels::SentinelSilence;
+use crate::shared_check::SharedCheck;
 
 /// The failures after a sentinel's answer that prove a fault of the endpoint.
 ///
@@ -45,7 +46,7 @@ pub(crate) struct TargetSpec {
     pub(crate) service: DnsName,
     pub(crate) endpoint: Endpoint,
     pub(crate) needs_ipv4: bool,
-    pub(crate) check: Check,
+    pub(crate) check: SharedCheck,
     /// The mark of the declaration, which every observation of the target carries.
     pub(crate) fingerprint: u64,
 }

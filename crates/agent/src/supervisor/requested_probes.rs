@@ -47,7 +47,7 @@ impl CheckRunner for RequestedProbes {
             service: service.probed_name(check).clone(),
             endpoint: check.subject(endpoint),
             needs_ipv4: service.dns.flatten && check.address.is_none(),
-            check: check.clone(),
+            check: check.clone().into(),
             timeout: check.timeout,
         };
         if let Err(why) = open_check(&mut spec, &self.keys) {

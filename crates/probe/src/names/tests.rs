@@ -262,7 +262,8 @@ async fn probed(names: Arc<Names>, port: u16, needs_ipv4: bool) -> Finding {
             fall: 3,
             confirm: timeout,
             ..Check::new(check, CheckKind::Tcp(TcpCheck::default()))
-        },
+        }
+        .into(),
         timeout,
     }));
     sample.await.finding

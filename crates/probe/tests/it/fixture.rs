@@ -77,7 +77,7 @@ pub(crate) fn spec(endpoint: Endpoint, kind: CheckKind, timeout: Duration) -> Pr
         service: DnsName::new("shop.test").expect("valid"),
         endpoint,
         needs_ipv4: false,
-        check: check(kind),
+        check: check(kind).into(),
         timeout,
     }
 }

@@ -73,3 +73,16 @@ async fn only_a_required_check_hints_at_its_failures() {
         assert_eq!(stage.digest.take_suspects().is_empty(), effect != CheckEffect::Required);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn probes_borrow_their_check_from_the_view_until_they_change_it() {
+    let stage = Stage::of(&[service("shop", vec![place("a", 1)], vec![tcp_check()])]);
+    sleep(2 * SECOND).await;
+    let view = stage.view.borrow().clone();
+    let declared = &view.services.get(&a().service).expect("declared").spec.checks[0];
+    let probe = stage.script.probes.lock().expect("nobody panics with it")[0].1.clone();
+    assert!(std::ptr::eq(&*probe.check, declared));
+    let mut changed = probe.check.clone();
+    changed.rise += 1;
+    assert_eq!(*changed, Check { rise: declared.rise + 1, ..declared.clone() });
+}

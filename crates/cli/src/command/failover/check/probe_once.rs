@@ -23,7 +23,7 @@ pub(super) async fn probe_once(
         service: service.probed_name(check).clone(),
         endpoint: check.subject(endpoint),
         needs_ipv4: service.dns.flatten && check.address.is_none(),
-        check: check.clone(),
+        check: check.clone().into(),
         timeout: check.timeout,
     };
     NetProber::new(policy, Arc::new(SystemClock)).probe_debug(&spec).await
