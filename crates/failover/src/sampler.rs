@@ -26,6 +26,8 @@
 //! The sampler knows neither the clock, nor the network, nor other observers. It gets the start
 //! time of each probe.
 
+use alloc::boxed::Box;
+use alloc::sync::Arc;
 use core::time::Duration;
 
 use holdfast_types::spec::Check;
@@ -45,6 +47,40 @@ pub struct Recorded {
     ///
     /// Then the other observers should probe at once, unless the probe was overdue before.
     pub suspect: bool,
+}
+
+/// An [`Observation`] without its target. It shares its texts with the sampler.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SampledOpinion {
+    /// The opinion.
+    pub state: ObserverState,
+    /// Last failure; present if the opinion is down.
+    pub failure: Option<Arc<Failure>>,
+    /// Latency of the deciding probe, or the smoothed latency that replaced it.
+    pub latency: Duration,
+    /// Time of the first probe in the run that led to the opinion.
+    pub since: Timestamp,
+    /// Reason why the observer cannot judge.
+    pub abstention: Option<Arc<Abstention>>,
+    /// Role of the endpoint, if the opinion is up and the check reports roles.
+    pub role: Option<EndpointRole>,
+}
+
+impl SampledOpinion {
+    /// Returns the opinion as the observer reports it.
+    pub fn observation(&self, target: Target, fingerprint: u64) -> Observation {
+        Observation {
+            target,
+            fingerprint,
+            state: self.state,
+            failure: self.failure.as_deref().cloned(),
+            latency: self.latency,
+            since: self.since,
+            abstention: self.abstention.as_deref().cloned(),
+            role: self.role,
+            drill_fault: None,
+        }
+    }
 }
 
 /// Latest probes without an interruption: passes, or failures.
@@ -89,7 +125,7 @@ pub struct Sampler {
     abstentions: u8,
     abstaining_since: Timestamp,
     /// Reason for having no opinion, while there is none.
-    abstention: Option<Abstention>,
+    abstention: Option<Arc<Abstention>>,
     /// Number of abstentions of another kind since that reason.
     otherwise: u8,
     since: Timestamp,
@@ -98,9 +134,9 @@ pub struct Sampler {
     noted_before: u16,
     /// Latencies of the last passes, the newest first.
     latest: [Duration; 3],
-    failure: Option<Failure>,
+    failure: Option<Arc<Failure>>,
     /// Another failure than `failure`, and how often it came in a row.
-    other_failure: Option<(Failure, u8)>,
+    other_failure: Option<Box<(Failure, u8)>>,
     round_trip: RoundTrip,
     burst: Option<Burst>,
     role: Option<EndpointRole>,
@@ -190,17 +226,18 @@ impl Sampler {
 
     /// Returns the opinion with its evidence, as the observer reports it.
     pub fn observation(&self, target: Target, fingerprint: u64) -> Observation {
-        let down = self.state == ObserverState::Down;
-        Observation {
-            target,
-            fingerprint,
+        self.opinion().observation(target, fingerprint)
+    }
+
+    /// Returns the opinion with its evidence.
+    pub fn opinion(&self) -> SampledOpinion {
+        SampledOpinion {
             state: self.state,
-            failure: self.failure.clone().filter(|_| down),
+            failure: self.failure.as_ref().filter(|_| self.state == ObserverState::Down).cloned(),
             latency: self.latency,
             since: self.since,
             abstention: self.abstention.clone(),
             role: self.role.filter(|_| self.state == ObserverState::Up),
-            drill_fault: None,
         }
     }
 
@@ -319,17 +356,16 @@ impl Sampler {
     ///
     /// A cause that differs at each probe is not reported each time.
     fn blame(&mut self, failure: &Failure) {
-        let settled = self.state == ObserverState::Down && self.failure.is_some();
-        if !settled || self.failure.as_ref() == Some(failure) {
-            (self.failure, self.other_failure) = (Some(failure.clone()), None);
+        let other = self.other_failure.take();
+        if self.failure.as_deref() == Some(failure) {
             return;
         }
-        let before = self.other_failure.take().filter(|(other, _)| other == failure);
-        let times = before.map_or(1, |(_, times)| times + 1);
-        if times >= Self::NEW_CAUSE {
-            self.failure = Some(failure.clone());
+        let settled = self.state == ObserverState::Down && self.failure.is_some();
+        let times = other.filter(|other| other.0 == *failure).map_or(1, |other| other.1 + 1);
+        if !settled || times >= Self::NEW_CAUSE {
+            self.failure = Some(Arc::new(failure.clone()));
         } else {
-            self.other_failure = Some((failure.clone(), times));
+            self.other_failure = Some(Box::new((failure.clone(), times)));
         }
     }
 
@@ -354,7 +390,7 @@ impl Sampler {
         let known = self.abstention.as_ref().map(|known| known.kind);
         self.otherwise = if known == Some(why.kind) { 0 } else { self.otherwise.saturating_add(1) };
         if known.is_none() || self.otherwise >= Self::MAX_ABSTENTIONS {
-            self.abstention = Some(why.clone());
+            self.abstention = Some(Arc::new(why.clone()));
             self.otherwise = 0;
         }
     }

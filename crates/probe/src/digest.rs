@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_failover::observation::{Observation, ObserverState, Target};
 use holdfast_failover::sample::AbstentionKind;
+use holdfast_failover::sampler::SampledOpinion;
 use holdfast_types::Timestamp;
 use tokio::sync::Notify;
 
@@ -26,14 +27,53 @@ pub struct Digest {
     suspicion: Notify,
 }
 
+/// An observation without its target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TargetState {
+    pub(crate) opinion: SampledOpinion,
+    pub(crate) fingerprint: u64,
+    pub(crate) drill_fault: Option<Timestamp>,
+}
+
+impl TargetState {
+    fn is_down(&self) -> bool {
+        self.opinion.state == ObserverState::Down
+    }
+
+    fn has_no_way(&self) -> bool {
+        matches!(self.reason(), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
+    }
+
+    /// Why an observer cannot judge; the details may differ each time.
+    fn reason(&self) -> Option<AbstentionKind> {
+        self.opinion.abstention.as_ref().map(|why| why.kind)
+    }
+
+    fn differs_from(&self, old: &Self) -> bool {
+        old.opinion.state != self.opinion.state
+            || old.reason() != self.reason()
+            || old.opinion.failure != self.opinion.failure
+            || old.opinion.role != self.opinion.role
+            || old.fingerprint != self.fingerprint
+            || old.opinion.latency != self.opinion.latency
+            || old.drill_fault != self.drill_fault
+    }
+}
+
+#[derive(Debug)]
+struct Entry {
+    state: TargetState,
+    /// Present from the first probe that passes.
+    latencies: Option<Arc<LatencyHistory>>,
+}
+
 #[derive(Debug, Default)]
 struct Latest {
-    opinions: BTreeMap<Target, Observation>,
+    opinions: BTreeMap<Target, Entry>,
     changed: BTreeSet<Target>,
     /// The part of `changed` that is down or was.
     urgent: BTreeSet<Target>,
     suspects: BTreeSet<Target>,
-    latencies: BTreeMap<Target, Arc<LatencyHistory>>,
     /// How many of the opinions say that there is no way to the target.
     without_way: usize,
 }
@@ -45,7 +85,11 @@ impl Latest {
             self.changed.remove(target);
             self.urgent.remove(target);
         }
-        targets.iter().filter_map(|target| self.opinions.get(target)).cloned().collect()
+        targets
+            .iter()
+            .filter_map(|target| self.opinions.get_key_value(target))
+            .map(observation)
+            .collect()
     }
 }
 
@@ -93,14 +137,14 @@ impl Digest {
 
     /// All opinions, ascending by target.
     pub fn full(&self) -> Vec<Observation> {
-        self.lock().opinions.values().cloned().collect()
+        self.lock().opinions.iter().map(observation).collect()
     }
 
     /// At most so many opinions that follow a target, ascending, and whether they are the last ones.
     pub fn page(&self, after: Option<&Target>, most: usize) -> (Vec<Observation>, bool) {
         let latest = self.lock();
         let mut rest = latest.opinions.range::<Target, _>(behind(after));
-        let page = rest.by_ref().take(most).map(|(_, opinion)| opinion.clone()).collect();
+        let page = rest.by_ref().take(most).map(observation).collect();
         (page, rest.next().is_none())
     }
 
@@ -143,33 +187,30 @@ impl Digest {
 
     /// Keeps an opinion. It is a change if the state or role differs, or why the endpoint fails, or why there is no opinion, or what was
     /// probed, or the latency, which the sampler changes seldom, or the result under a drill's fault.
-    pub(crate) fn put(&self, observation: Observation) {
+    pub(crate) fn put(&self, target: &Target, new: TargetState) {
         let mut latest = self.lock();
-        let old = latest.opinions.get(&observation.target);
-        let is_down = |one: &Observation| one.state == ObserverState::Down;
-        let is_urgent = is_down(&observation)
-            || old.is_some_and(|old| {
-                is_down(old) || old.role.is_some() && old.role != observation.role
-            });
-        let is_news = match old {
+        latest.without_way += usize::from(new.has_no_way());
+        let entry = latest.opinions.get_mut(target);
+        let old = entry.map(|entry| std::mem::replace(&mut entry.state, new.clone()));
+        let (is_news, is_urgent) = match &old {
             Some(old) => {
-                old.state != observation.state
-                    || reason(old) != reason(&observation)
-                    || old.failure != observation.failure
-                    || old.role != observation.role
-                    || old.fingerprint != observation.fingerprint
-                    || old.latency != observation.latency
-                    || old.drill_fault != observation.drill_fault
+                let lost_role = old.opinion.role.is_some() && old.opinion.role != new.opinion.role;
+                (new.differs_from(old), new.is_down() || old.is_down() || lost_role)
             }
-            None => observation.state != ObserverState::Unknown || observation.abstention.is_some(),
+            None => {
+                let is_news = new.opinion.state != ObserverState::Unknown || new.reason().is_some();
+                (is_news, new.is_down())
+            }
         };
         if is_news {
-            latest.changed.insert(observation.target.clone());
-            latest.urgent.extend(is_urgent.then(|| observation.target.clone()));
+            latest.changed.insert(target.clone());
+            latest.urgent.extend(is_urgent.then(|| target.clone()));
         }
-        latest.without_way += usize::from(has_no_way(&observation));
-        let old = latest.opinions.insert(observation.target.clone(), observation);
-        latest.without_way -= usize::from(old.as_ref().is_some_and(has_no_way));
+        if let Some(old) = old {
+            latest.without_way -= usize::from(old.has_no_way());
+        } else {
+            latest.opinions.insert(target.clone(), Entry { state: new, latencies: None });
+        }
         drop(latest);
         if is_news {
             self.news.notify_one();
@@ -187,24 +228,24 @@ impl Digest {
     ///
     /// A minute in which no probe passed has 0. `None` if no probe of the target has ever passed.
     pub fn latencies(&self, target: &Target, now: Timestamp) -> Option<(Timestamp, Vec<u32>)> {
-        let history = self.lock().latencies.get(target).cloned();
+        let history = self.lock().opinions.get(target)?.latencies.clone();
         history.map(|history| history.read(now))
     }
 
     /// Returns the latency history of a target, which its slot keeps to avoid further lookups.
-    pub(crate) fn history_of(&self, target: &Target) -> Arc<LatencyHistory> {
-        self.lock().latencies.entry(target.clone()).or_default().clone()
+    /// `None` before the first opinion on the target.
+    pub(crate) fn history_of(&self, target: &Target) -> Option<Arc<LatencyHistory>> {
+        Some(self.lock().opinions.get_mut(target)?.latencies.get_or_insert_default().clone())
     }
 
     /// Forgets a target.
     pub(crate) fn remove(&self, target: &Target) {
         let mut latest = self.lock();
         let old = latest.opinions.remove(target);
-        latest.without_way -= usize::from(old.as_ref().is_some_and(has_no_way));
+        latest.without_way -= usize::from(old.is_some_and(|old| old.state.has_no_way()));
         latest.changed.remove(target);
         latest.urgent.remove(target);
         latest.suspects.remove(target);
-        latest.latencies.remove(target);
     }
 
     fn lock(&self) -> MutexGuard<'_, Latest> {
@@ -216,13 +257,9 @@ fn behind(after: Option<&Target>) -> (Bound<&Target>, Bound<&Target>) {
     (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
 }
 
-fn has_no_way(observation: &Observation) -> bool {
-    matches!(reason(observation), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
-}
-
-/// Why an observer cannot judge; the details may differ each time.
-fn reason(observation: &Observation) -> Option<AbstentionKind> {
-    observation.abstention.as_ref().map(|why| why.kind)
+fn observation((target, entry): (&Target, &Entry)) -> Observation {
+    let TargetState { opinion, fingerprint, drill_fault } = &entry.state;
+    Observation { drill_fault: *drill_fault, ..opinion.observation(target.clone(), *fingerprint) }
 }
 
 #[cfg(test)]
@@ -231,6 +268,21 @@ mod tests {
     use holdfast_types::Timestamp;
 
     use super::*;
+
+    impl Digest {
+        fn insert(&self, one: Observation) {
+            let Observation { fingerprint, state, latency, since, role, drill_fault, .. } = one;
+            let (failure, abstention) = (one.failure.map(Arc::new), one.abstention.map(Arc::new));
+            let opinion = SampledOpinion { state, failure, latency, since, abstention, role };
+            self.put(&one.target, TargetState { opinion, fingerprint, drill_fault });
+        }
+    }
+
+    #[test]
+    fn an_entry_is_small() {
+        assert!(size_of::<Entry>() <= 80, "{}", size_of::<Entry>());
+        assert!(size_of::<LatencyHistory>() <= 144, "{}", size_of::<LatencyHistory>());
+    }
 
     fn opinion(number: usize, why: Option<AbstentionKind>) -> Observation {
         Observation {
@@ -255,7 +307,7 @@ mod tests {
         let digest = Digest::new();
         assert_eq!(digest.page(None, 2), (Vec::new(), true));
         let all: Vec<_> = (0..4).map(|number| opinion(number, None)).collect();
-        all.iter().for_each(|one| digest.put(one.clone()));
+        all.iter().for_each(|one| digest.insert(one.clone()));
         assert_eq!(digest.page(None, 2), (all[..2].to_vec(), false));
         digest.remove(&all[1].target);
         assert_eq!(digest.page(Some(&all[1].target), 2), (all[2..].to_vec(), true));
@@ -265,12 +317,12 @@ mod tests {
     fn being_cut_off_follows_opinions_that_come_change_and_go() {
         let (digest, cut) = (Digest::new(), Some(AbstentionKind::CutOff));
         for one in [opinion(0, None), opinion(1, cut), opinion(1, cut)] {
-            digest.put(one);
+            digest.insert(one);
         }
         assert!(!digest.is_mostly_cut_off());
-        digest.put(opinion(2, Some(AbstentionKind::NoRoute)));
+        digest.insert(opinion(2, Some(AbstentionKind::NoRoute)));
         assert!(digest.is_mostly_cut_off());
-        digest.put(opinion(1, None));
+        digest.insert(opinion(1, None));
         assert!(!digest.is_mostly_cut_off());
         digest.remove(&opinion(2, None).target);
         digest.remove(&opinion(1, None).target);
@@ -283,7 +335,7 @@ mod tests {
         let put = |service: &str, number: usize, state: ObserverState| {
             let mut one = Observation { state, ..opinion(number, None) };
             one.target.service = service.parse().expect("valid");
-            digest.put(one.clone());
+            digest.insert(one.clone());
             one
         };
         let calm = [put("a", 0, up), put("b", 0, up), put("z", 0, up)];

@@ -24,9 +24,9 @@ use holdfast_failover::input::FailoverView;
 use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_failover::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_failover::stagger::Stagger;
-use holdfast_types::AgentName;
 use holdfast_types::seam::Clock;
 use holdfast_types::spec::Address;
+use holdfast_types::{AgentName, Timestamp};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
@@ -397,35 +397,49 @@ impl Scheduler {
     /// Gives the samples of a round to one of the targets that it served.
     fn record(&mut self, id: SlotId, done: &Done, now: Instant) {
         let Some(slot) = self.board.slot_mut(id) else { return };
-        let proven = slot.is_proven();
-        let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.observation());
+        let was_proven = slot.is_proven();
+        let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.state());
         let recorded = slot.record(done, now);
-        // Whether a down is in doubt can change while its observation stays.
-        let is_known = !slot.down && before == Some(slot.observation());
-        let proven = proven != slot.is_proven();
-        let (target, is_required) = (slot.target.clone(), slot.spec.check.is_required());
+        let (after, is_proven) = (slot.state(), slot.is_proven());
+        // A down can come into doubt until it is proven, and a drill's fault is detected at its start.
+        let is_settled = !slot.down || was_proven && is_proven && after.drill_fault.is_none();
+        let is_known = is_settled && before == Some(after);
+        if let Some(state) = recorded.changed {
+            tracing::debug!(target = %slot.target, state = state.label(), "check result changed");
+            self.next_look = Some(now);
+        }
+        let is_hint = recorded.suspect && !done.was_overdue && !self.masking;
+        let hint = (is_hint && slot.spec.check.is_required()).then(|| slot.target.clone());
         let mut samples = done.real_samples().iter();
-        if let Some((sample, start)) = samples.find(|(one, _)| one.finding == Finding::Pass) {
-            let history = slot.latencies.get_or_insert_with(|| self.digest.history_of(&target));
-            history.record(start.wall, sample.latency);
+        let pass = samples.find(|(one, _)| one.finding == Finding::Pass);
+        if let Some((_, start)) = pass {
             self.note_pass(start.at);
         }
         self.board.put_back(id);
-        if let Some(state) = recorded.changed {
-            tracing::debug!(%target, state = state.label(), "check result changed");
-            self.next_look = Some(now);
-        }
         if recorded.suspect {
             self.sentinels.look();
         }
-        if proven && self.masking {
+        if was_proven != is_proven && self.masking {
             self.next_look = Some(now);
         }
         if !is_known {
             self.publish(id);
         }
-        if recorded.suspect && is_required && !done.was_overdue && !self.masking {
+        if let Some((sample, start)) = pass {
+            self.record_latency(id, start.wall, sample.latency);
+        }
+        if let Some(target) = hint {
             self.digest.suspect(target);
+        }
+    }
+
+    fn record_latency(&mut self, id: SlotId, at: Timestamp, latency: Duration) {
+        let Some(slot) = self.board.slot_mut(id) else { return };
+        if slot.latencies.is_none() {
+            slot.latencies = self.digest.history_of(&slot.target);
+        }
+        if let Some(history) = &slot.latencies {
+            history.record(at, latency);
         }
     }
 
@@ -509,14 +523,14 @@ impl Scheduler {
     }
 
     fn show(&self, slot: &Slot) {
-        let mut observation = slot.observation();
+        let mut state = slot.state();
         if self.is_in_doubt(slot) {
-            observation.state = ObserverState::Unknown;
-            observation.failure = None;
+            state.opinion.state = ObserverState::Unknown;
+            state.opinion.failure = None;
             let why = "since it failed, neither an anchor nor an agent elsewhere has answered";
-            observation.abstention = Some(Abstention::new(AbstentionKind::CutOff, why));
+            state.opinion.abstention = Some(Arc::new(Abstention::new(AbstentionKind::CutOff, why)));
         }
-        self.digest.put(observation);
+        self.digest.put(&slot.target, state);
     }
 }
 

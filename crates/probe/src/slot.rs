@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_failover::observation::{Observation, ObserverState, Target};
+use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_failover::probe_round::RoundPlan;
 use holdfast_failover::sample::{AbstentionKind, FailureKind, Finding, Sample};
 use holdfast_failover::sampler::{Recorded, Sampler};
@@ -17,7 +17,7 @@ use crate::batch;
 use crate::cadence::{Cadence, ObserverPhase};
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank};
 use crate::connection_watch::WatchGuard;
-use crate::digest::LatencyHistory;
+use crate::digest::{LatencyHistory, TargetState};
 use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
 use crate::identity::ProbeIdentity;
 use crate::prober::{ProbeSpec, Prober};
@@ -203,11 +203,13 @@ impl Slot {
         (Reverse(self.in_vain), self.due + self.patience())
     }
 
-    pub(crate) fn observation(&self) -> Observation {
-        let mut observation = self.sampler.observation(self.target.clone(), self.fingerprint);
+    pub(crate) fn state(&self) -> TargetState {
         let detected = self.fault.as_deref().filter(|fault| fault.is_detected());
-        observation.drill_fault = detected.map(|fault| fault.lease.since);
-        observation
+        TargetState {
+            opinion: self.sampler.opinion(),
+            fingerprint: self.fingerprint,
+            drill_fault: detected.map(|fault| fault.lease.since),
+        }
     }
 
     pub(crate) fn plan(&self) -> RoundPlan {

@@ -20,7 +20,7 @@ pub(crate) struct LatencyHistory(Mutex<Minutes>);
 #[derive(Debug)]
 struct Minutes {
     /// The number of the current minute since 1970.
-    minute: u64,
+    minute: u32,
     /// Sum in microseconds, and number, of its probes.
     sum: u64,
     count: u32,
@@ -47,14 +47,15 @@ impl LatencyHistory {
         let minutes = self.at(now);
         let all = minutes.means.into_iter().chain([minutes.mean()]);
         let micros = all.map(|mean| ((f64::from(mean) / STEPS).exp2() - 1.0).round() as u32);
-        (Timestamp(minutes.minute.saturating_sub(MINUTES as u64 - 1) * MINUTE_MS), micros.collect())
+        let first = minutes.minute.saturating_sub(MINUTES as u32 - 1);
+        (Timestamp(u64::from(first) * MINUTE_MS), micros.collect())
     }
 
     /// Closes the minutes before `at`. After the clock is set back, the current one lasts longer.
     fn at(&self, at: Timestamp) -> MutexGuard<'_, Minutes> {
         let mut minutes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let minute = at.0 / MINUTE_MS;
-        for _ in 0..minute.saturating_sub(minutes.minute).min(MINUTES as u64) {
+        let minute = u32::try_from(at.0 / MINUTE_MS).unwrap_or(u32::MAX);
+        for _ in 0..minute.saturating_sub(minutes.minute).min(MINUTES as u32) {
             minutes.means[0] = minutes.mean();
             minutes.means.rotate_left(1);
             (minutes.sum, minutes.count) = (0, 0);
