@@ -78,6 +78,7 @@ pub(crate) struct Attempt {
     pub(crate) plan: RoundPlan,
     pub(crate) due: Instant,
     pub(crate) patience: Duration,
+    pub(crate) tenant: Tenant,
     pub(crate) lane: Lane,
     pub(crate) rank: Rank,
     pub(crate) host: Arc<ConcurrencyLimit>,
@@ -116,7 +117,7 @@ impl Attempt {
         if let Some(places) = self.try_places(self.lane) {
             return Ok(places);
         }
-        let (mut why, tenant) = (HOST_FULL, self.tenant());
+        let (mut why, tenant) = (HOST_FULL, self.tenant);
         let gates = async {
             let host = self.host.enter(tenant, self.lane, self.rank).await;
             if let Some(global) = self.means.global.try_enter(tenant, self.lane) {
@@ -173,12 +174,8 @@ impl Attempt {
         self.try_places(if self.lane == Lane::Quick { Lane::Slow } else { self.lane })
     }
 
-    fn tenant(&self) -> Tenant {
-        Tenant::of(self.spec.target.service.namespace())
-    }
-
     fn try_places(&self, lane: Lane) -> Option<ProbePermits<'_>> {
-        let tenant = self.tenant();
+        let tenant = self.tenant;
         Some((self.host.try_enter(tenant, lane)?, self.means.global.try_enter(tenant, lane)?))
     }
 

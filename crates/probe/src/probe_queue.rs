@@ -70,7 +70,7 @@ pub(crate) struct ProbeQueue {
     services: Services,
     objectives: LatencyThresholds,
     /// The thresholds of the services that have objectives about their latency.
-    thresholds: BTreeMap<ServiceId, Vec<Duration>>,
+    thresholds: BTreeMap<ServiceId, Arc<Vec<Duration>>>,
     refused: BTreeMap<ServiceId, usize>,
     next_id: u64,
     /// The targets whose sampler says down.
@@ -153,11 +153,10 @@ impl ProbeQueue {
         }
         self.thresholds.clear();
         for (service, threshold) in objectives.values() {
-            self.thresholds.entry(service.clone()).or_default().push(*threshold);
+            Arc::make_mut(self.thresholds.entry(service.clone()).or_default()).push(*threshold);
         }
         for slot in self.slots.values_mut() {
-            slot.thresholds =
-                self.thresholds.get(&slot.target.service).cloned().unwrap_or_default();
+            slot.thresholds = self.thresholds.get(&slot.spec.target.service).cloned();
         }
     }
 
@@ -192,7 +191,7 @@ impl ProbeQueue {
                 refused += 1;
             } else if let Some(slot) = self.ids.get(&target).and_then(|id| self.slots.get_mut(id)) {
                 slot.steers = new.spec.policy.asks_for_latency();
-                slot.thresholds = self.thresholds.get(id).cloned().unwrap_or_default();
+                slot.thresholds = self.thresholds.get(id).cloned();
             }
         }
         if refused == 0 {
@@ -248,7 +247,7 @@ impl ProbeQueue {
         let id = SlotId(self.next_id);
         self.next_id += 1;
         let rhythm = Cadence::new(self.origin, seed(&target, &self.agent), asked.check.interval);
-        let slot = Slot::new(target.clone(), asked, rhythm.in_turn(self.turn, &target));
+        let slot = Slot::new(&target, asked, rhythm.in_turn(self.turn, &target));
         self.queue.insert((slot.due, id));
         self.ids.insert(target, id);
         self.slots.insert(id, Box::new(slot));
@@ -261,7 +260,7 @@ impl ProbeQueue {
         let slot = self.slots.remove(&id).expect("ids and slots hold the same");
         self.queue.remove(&(slot.due, id));
         self.down.remove(&id);
-        changes.push(Change::Removed(slot.target));
+        changes.push(Change::Removed(target.clone()));
     }
 
     /// Changes a target, and updates its place in the queue unless its probe is running.

@@ -321,8 +321,21 @@ impl Scheduler {
             let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
             let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());
             let (lane, rank, fault) = (slot.lane, slot.rank(), slot.round_fault());
-            let attempt =
-                Attempt { id, spec, plan, due, patience, lane, rank, host, declared, means, fault };
+            let tenant = slot.tenant;
+            let attempt = Attempt {
+                id,
+                spec,
+                plan,
+                due,
+                patience,
+                tenant,
+                lane,
+                rank,
+                host,
+                declared,
+                means,
+                fault,
+            };
             if slot.is_light() {
                 light.push(attempt);
             } else {
@@ -350,7 +363,7 @@ impl Scheduler {
             let sharers = self.sharers.get(&runner).into_iter().flatten().copied();
             let slots = std::iter::once(runner).chain(sharers).filter_map(|id| self.board.slot(id));
             for slot in slots.filter(|slot| slot.spec.check.is_required()) {
-                self.digest.suspect(slot.target.clone());
+                self.digest.suspect(slot.spec.target.clone());
             }
         }
     }
@@ -382,7 +395,7 @@ impl Scheduler {
             return;
         };
         served.push(done.id);
-        let (prober, target) = (self.prober.clone(), slot.target.clone());
+        let (prober, target) = (self.prober.clone(), slot.spec.target.clone());
         let watch = async move { if prober.watch(&target).await { served } else { Vec::new() } };
         slot.watch = Some(WatchGuard(self.watches.spawn(watch)));
     }
@@ -405,11 +418,11 @@ impl Scheduler {
         let is_settled = !slot.down || was_proven && is_proven && after.drill_fault.is_none();
         let is_known = is_settled && before == Some(after);
         if let Some(state) = recorded.changed {
-            tracing::debug!(target = %slot.target, state = state.label(), "check result changed");
+            tracing::debug!(target = %slot.spec.target, state = state.label(), "check result changed");
             self.next_look = Some(now);
         }
         let is_hint = recorded.suspect && !done.was_overdue && !self.masking;
-        let hint = (is_hint && slot.spec.check.is_required()).then(|| slot.target.clone());
+        let hint = (is_hint && slot.spec.check.is_required()).then(|| slot.spec.target.clone());
         let mut samples = done.real_samples().iter();
         let pass = samples.find(|(one, _)| one.finding == Finding::Pass);
         if let Some((_, start)) = pass {
@@ -436,7 +449,7 @@ impl Scheduler {
     fn record_latency(&mut self, id: SlotId, at: Timestamp, latency: Duration) {
         let Some(slot) = self.board.slot_mut(id) else { return };
         if slot.latencies.is_none() {
-            slot.latencies = self.digest.history_of(&slot.target);
+            slot.latencies = self.digest.history_of(&slot.spec.target);
         }
         if let Some(history) = &slot.latencies {
             history.record(at, latency);
@@ -464,12 +477,15 @@ impl Scheduler {
         if seen != self.seen {
             self.board.down().for_each(|slot| self.show(slot));
             // With a sentinel that answers, what is in doubt is looked at again at once.
-            let again =
-                self.board.down().filter(|slot| self.is_in_doubt(slot)).map(|s| s.target.clone());
+            let again = self
+                .board
+                .down()
+                .filter(|slot| self.is_in_doubt(slot))
+                .map(|s| s.spec.target.clone());
             self.confirms.confirm(&again.collect::<Vec<_>>());
         }
         let doubted: Vec<&Slot> = self.board.down().filter(|slot| self.is_in_doubt(slot)).collect();
-        let masking = doubted.iter().any(|slot| answered < slot.failing_since);
+        let masking = doubted.iter().any(|slot| answered < slot.failing_since());
         self.seen = seen;
         self.next_look = (!doubted.is_empty()).then(|| Instant::now() + SENTINEL_PERIOD);
         if self.next_look.is_some() {
@@ -530,7 +546,7 @@ impl Scheduler {
             let why = "since it failed, neither an anchor nor an agent elsewhere has answered";
             state.opinion.abstention = Some(Arc::new(Abstention::new(AbstentionKind::CutOff, why)));
         }
-        self.digest.put(&slot.target, state);
+        self.digest.put(&slot.spec.target, state);
     }
 }
 

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::attempt::{Done, Start};
 use crate::batch;
 use crate::cadence::{Cadence, ObserverPhase};
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank, Tenant};
 use crate::connection_watch::WatchGuard;
 use crate::digest::{LatencyHistory, TargetState};
 use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
@@ -68,9 +68,12 @@ impl TargetSpec {
 /// One target on the schedule.
 #[derive(Debug)]
 pub(crate) struct Slot {
-    pub(crate) target: Target,
     /// What its probes ask, which the round under way shares.
     pub(crate) spec: Arc<ProbeSpec>,
+    /// These three follow from `spec`. Reading them there would cost each round cache misses.
+    pub(crate) tenant: Tenant,
+    has_light_check: bool,
+    is_command: bool,
     identity: Option<ProbeIdentity>,
     /// True if `identity` is that of the present `spec`.
     is_identified: bool,
@@ -98,7 +101,7 @@ pub(crate) struct Slot {
     /// True if the service's answers depend on latency.
     pub(crate) steers: bool,
     /// The thresholds of the service's objectives about latency.
-    pub(crate) thresholds: Vec<Duration>,
+    pub(crate) thresholds: Option<Arc<Vec<Duration>>>,
     /// The time at which the next probe is due, or at which the running one was.
     pub(crate) due: Instant,
     pub(crate) running: bool,
@@ -106,27 +109,34 @@ pub(crate) struct Slot {
     pub(crate) declared: Arc<()>,
     /// True while the sampler says down.
     pub(crate) down: bool,
-    /// The start of the first failure of this outage. One pass does not end it while the sampler
-    /// says down.
-    pub(crate) failing_since: Option<Instant>,
-    /// The number of failures that count as proofs, see [`PROOFS`].
-    proofs: u8,
-    /// The end of the last probe that failed, unless one has passed since.
-    failed_at: Option<Instant>,
+    outage: Option<Box<Outage>>,
     /// The start of the last probe that passed.
     passed_at: Option<Instant>,
-    /// The start of the last probe that passed before this outage.
+}
+
+/// The failures of a target. One pass does not end an outage while the sampler says down.
+#[derive(Debug)]
+struct Outage {
+    /// The start of its first failure.
+    since: Instant,
+    /// The start of the last probe that passed before it.
     worked_until: Option<Instant>,
+    /// The end of the last probe that failed, unless one has passed since.
+    failed_at: Option<Instant>,
+    /// The number of failures that count as proofs, see [`PROOFS`].
+    proofs: u8,
 }
 
 impl Slot {
-    pub(crate) fn new(target: Target, asked: TargetSpec, rhythm: Cadence) -> Self {
+    pub(crate) fn new(target: &Target, asked: TargetSpec, rhythm: Cadence) -> Self {
         Self {
             sampler: Sampler::new(&asked.check),
             fault: None,
             fingerprint: asked.fingerprint,
-            spec: asked.into_probe(&target),
-            target,
+            tenant: Tenant::of(target.service.namespace()),
+            has_light_check: batch::is_light(&asked.check),
+            is_command: matches!(asked.check.kind, CheckKind::Command(_)),
+            spec: asked.into_probe(target),
             identity: None,
             is_identified: false,
             gate: None,
@@ -140,16 +150,13 @@ impl Slot {
             is_shown: false,
             rhythm,
             steers: false,
-            thresholds: Vec::new(),
+            thresholds: None,
             due: rhythm.first(Instant::now()),
             running: false,
             declared: Arc::new(()),
             down: false,
-            failing_since: None,
-            proofs: 0,
-            failed_at: None,
+            outage: None,
             passed_at: None,
-            worked_until: None,
         }
     }
 
@@ -172,7 +179,8 @@ impl Slot {
             self.rhythm = self.rhythm.retuned(asked.check.interval);
             self.fingerprint = asked.fingerprint;
         }
-        self.spec = asked.into_probe(&self.target);
+        self.has_light_check = batch::is_light(&asked.check);
+        self.spec = asked.into_probe(&self.spec.target);
         self.is_identified = false;
         changed
     }
@@ -191,7 +199,7 @@ impl Slot {
 
     /// Probes at this turn, from the probe after the next one on.
     pub(crate) fn take_turn(&mut self, turn: Option<ObserverPhase>) {
-        self.rhythm = self.rhythm.in_turn(turn, &self.target);
+        self.rhythm = self.rhythm.in_turn(turn, &self.spec.target);
     }
 
     /// The longest delay of a probe after which its result still counts.
@@ -244,7 +252,7 @@ impl Slot {
 
     /// Tells whether its rounds may run in a batch, which adds a little to their latency.
     pub(crate) fn is_light(&self) -> bool {
-        !self.steers && self.thresholds.is_empty() && batch::is_light(&self.spec.check)
+        !self.steers && self.thresholds.is_none() && self.has_light_check
     }
 
     /// Begins a burst of probes, unless one is under way.
@@ -269,7 +277,7 @@ impl Slot {
     pub(crate) fn record(&mut self, done: &Done, now: Instant) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
         let is_recent = |failed: Instant| now < failed + FAILURE_STANDS;
-        let stands = done.turned_away.is_some() && self.failed_at.is_some_and(is_recent);
+        let stands = done.turned_away.is_some() && self.failed_at().is_some_and(is_recent);
         for (sample, start) in done.real_samples().iter().filter(|_| !stands) {
             let Recorded { changed, suspect } = self.count(sample, start);
             all = Recorded { changed: changed.or(all.changed), suspect: suspect || all.suspect };
@@ -281,7 +289,7 @@ impl Slot {
             }
         }
         // All observers get the hint. Their requests to confirm must not shorten one another's gaps.
-        if std::mem::take(&mut self.is_hinted) && self.failed_at.is_some() {
+        if std::mem::take(&mut self.is_hinted) && self.failed_at().is_some() {
             self.confirm();
         }
         self.hinted_at = self.hinted_at.filter(|_| !self.down);
@@ -302,23 +310,20 @@ impl Slot {
         let (recorded, began) = (self.sampler.record(sample, start.wall), start.at);
         match &sample.finding {
             Finding::Pass => {
-                if self.sampler.state() != ObserverState::Down {
-                    (self.failing_since, self.proofs) = (None, 0);
-                }
-                (self.passed_at, self.failed_at) = (Some(began), None);
+                self.outage.take_if(|_| self.sampler.state() != ObserverState::Down);
+                self.outage.iter_mut().for_each(|outage| outage.failed_at = None);
+                self.passed_at = Some(began);
             }
             Finding::Fail(failure) => {
-                if self.failing_since.is_none() {
-                    self.worked_until = self.passed_at;
-                }
-                self.failed_at = Some(began + sample.latency);
-                let first = *self.failing_since.get_or_insert(began);
+                let worked_until = self.passed_at;
+                let new = || Outage { since: began, worked_until, failed_at: None, proofs: 0 };
+                let outage = self.outage.get_or_insert_with(|| Box::new(new()));
+                outage.failed_at = Some(began + sample.latency);
                 // A command reports CRITICAL also if this observer is cut off.
-                let is_command = matches!(self.spec.check.kind, CheckKind::Command(_));
-                if failure.kind.is_answer() && !is_command {
-                    self.proofs = PROOFS;
-                } else if start.answered.is_some_and(|at| at >= first) {
-                    self.proofs = self.proofs.saturating_add(1);
+                if failure.kind.is_answer() && !self.is_command {
+                    outage.proofs = PROOFS;
+                } else if start.answered.is_some_and(|at| at >= outage.since) {
+                    outage.proofs = outage.proofs.saturating_add(1);
                 }
             }
             Finding::Abstain(_) => {}
@@ -327,8 +332,9 @@ impl Slot {
             self.down = state == ObserverState::Down;
         }
         self.lane = self.lane_after(sample);
-        if self.steers || !self.thresholds.is_empty() {
-            self.sampler.follow_latency(&self.thresholds);
+        if self.steers || self.thresholds.is_some() {
+            let thresholds = self.thresholds.as_deref().map(Vec::as_slice);
+            self.sampler.follow_latency(thresholds.unwrap_or_default());
         }
         recorded
     }
@@ -348,14 +354,23 @@ impl Slot {
 
     /// Tells whether the failure is proven to be the endpoint's, and not the network's.
     pub(crate) fn is_proven(&self) -> bool {
-        self.proofs >= PROOFS
+        self.outage.as_ref().is_some_and(|outage| outage.proofs >= PROOFS)
+    }
+
+    /// The start of the first failure of the present outage.
+    pub(crate) fn failing_since(&self) -> Option<Instant> {
+        self.outage.as_ref().map(|outage| outage.since)
+    }
+
+    fn failed_at(&self) -> Option<Instant> {
+        self.outage.as_ref()?.failed_at
     }
 
     /// Tells whether the endpoint still worked long after the sentinels fell silent.
     ///
     /// Then their silence does not explain the endpoint's failure.
     pub(crate) fn outlived(&self, silence: Option<SentinelSilence>) -> bool {
-        let both = silence.zip(self.worked_until);
+        let both = silence.zip(self.outage.as_ref().and_then(|outage| outage.worked_until));
         both.is_some_and(|(silence, worked)| worked > silence.since + OUTLIVED)
     }
 
@@ -367,4 +382,15 @@ impl Slot {
 
 fn is_late(sample: &Sample) -> bool {
     matches!(&sample.finding, Finding::Abstain(why) if why.kind == AbstentionKind::Late)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_exists_for_each_target_is_small() {
+        assert!(size_of::<Slot>() <= 448, "{}", size_of::<Slot>());
+        assert!(size_of::<ProbeSpec>() <= 176, "{}", size_of::<ProbeSpec>());
+    }
 }
