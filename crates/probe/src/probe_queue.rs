@@ -73,8 +73,8 @@ pub(crate) struct ProbeQueue {
     thresholds: BTreeMap<ServiceId, Arc<Vec<Duration>>>,
     refused: BTreeMap<ServiceId, usize>,
     next_id: u64,
-    /// The targets whose sampler says down.
-    down: BTreeSet<SlotId>,
+    /// The targets that are down without a proof that the network carried their probes.
+    unproven: BTreeSet<SlotId>,
 }
 
 impl ProbeQueue {
@@ -93,7 +93,7 @@ impl ProbeQueue {
             thresholds: BTreeMap::new(),
             refused: BTreeMap::new(),
             next_id: 0,
-            down: BTreeSet::new(),
+            unproven: BTreeSet::new(),
         }
     }
 
@@ -259,7 +259,7 @@ impl ProbeQueue {
         let Some(id) = self.ids.remove(target) else { return };
         let slot = self.slots.remove(&id).expect("ids and slots hold the same");
         self.queue.remove(&(slot.due, id));
-        self.down.remove(&id);
+        self.unproven.remove(&id);
         changes.push(Change::Removed(target.clone()));
     }
 
@@ -298,9 +298,9 @@ impl ProbeQueue {
     pub(crate) fn put_back(&mut self, id: SlotId) {
         if let Some(slot) = self.slots.get(&id) {
             self.queue.insert((slot.due, id));
-            match slot.down {
-                true => self.down.insert(id),
-                false => self.down.remove(&id),
+            match slot.down && !slot.is_proven() {
+                true => self.unproven.insert(id),
+                false => self.unproven.remove(&id),
             };
         }
     }
@@ -317,9 +317,9 @@ impl ProbeQueue {
         self.slots.get_mut(&id).map(Box::as_mut)
     }
 
-    /// The targets whose sampler says down.
-    pub(crate) fn down(&self) -> impl Iterator<Item = &Slot> {
-        self.down.iter().filter_map(|id| self.slot(*id))
+    /// The targets that are down and can be in doubt.
+    pub(crate) fn unproven(&self) -> impl Iterator<Item = &Slot> {
+        self.unproven.iter().filter_map(|id| self.slot(*id))
     }
 
     /// The number of targets that are probed, and of those that are refused for lack of room.

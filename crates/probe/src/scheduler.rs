@@ -475,16 +475,17 @@ impl Scheduler {
         let answered = self.sentinels.answered();
         let seen = (answered, self.is_network_well());
         if seen != self.seen {
-            self.board.down().for_each(|slot| self.show(slot));
+            self.board.unproven().for_each(|slot| self.show(slot));
             // With a sentinel that answers, what is in doubt is looked at again at once.
             let again = self
                 .board
-                .down()
+                .unproven()
                 .filter(|slot| self.is_in_doubt(slot))
                 .map(|s| s.spec.target.clone());
             self.confirms.confirm(&again.collect::<Vec<_>>());
         }
-        let doubted: Vec<&Slot> = self.board.down().filter(|slot| self.is_in_doubt(slot)).collect();
+        let doubted: Vec<&Slot> =
+            self.board.unproven().filter(|slot| self.is_in_doubt(slot)).collect();
         let masking = doubted.iter().any(|slot| answered < slot.failing_since());
         self.seen = seen;
         self.next_look = (!doubted.is_empty()).then(|| Instant::now() + SENTINEL_PERIOD);
