@@ -472,9 +472,9 @@ fn watched(status: &ServiceStatus) -> Vec<Watched> {
         CheckKind::Heartbeat(heartbeat) => Some((&check.name, heartbeat.ttl)),
         _ => None,
     });
-    let spared = status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up);
     let of_check = |(name, ttl): (&CheckName, Duration)| {
         let name = name.clone();
+        let spared = status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up);
         status.endpoints.iter().map(move |endpoint| {
             let verdict = endpoint.checks.iter().find(|c| c.check == name).map(|c| c.verdict);
             let (service, endpoint) = (status.spec.id.clone(), endpoint.endpoint.clone());
@@ -482,7 +482,9 @@ fn watched(status: &ServiceStatus) -> Vec<Watched> {
             Watched { target, ttl, verdict: verdict.unwrap_or_default(), spared }
         })
     };
-    ttls.flat_map(of_check).collect()
+    let mut all = Vec::new();
+    ttls.for_each(|check| all.extend(of_check(check)));
+    all
 }
 
 #[cfg(test)]
