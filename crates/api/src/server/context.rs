@@ -18,6 +18,7 @@ use holdfast_wire::pb::Payload;
 use holdfast_wire::pb::metadata::INDEX_METADATA;
 use holdfast_wire::pb::v1::Consistency;
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::{Code, Response, Status};
 
 use crate::access::approvals::with_note;
@@ -273,8 +274,12 @@ impl Context {
 
 /// A response that says which log index it includes.
 pub(crate) fn at<T>(index: u64, body: T) -> Response<T> {
+    let mut value = AsciiMetadataValue::from(index);
+    // This keeps it out of the connection's HPACK table. Each index would add an entry there, and
+    // h2 compares a header with every entry of the same name.
+    value.set_sensitive(true);
     let mut response = Response::new(body);
-    response.metadata_mut().insert(INDEX_METADATA, index.into());
+    response.metadata_mut().insert(INDEX_METADATA, value);
     response
 }
 
@@ -287,4 +292,16 @@ pub(crate) fn closing() -> Status {
         "resume on another node",
     )
     .into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_index_stays_out_of_the_header_compression_table() {
+        let response = at(7, ());
+        let index = response.metadata().get(INDEX_METADATA).expect("every response has one");
+        assert_eq!((index.as_encoded_bytes(), index.is_sensitive()), (&b"7"[..], true));
+    }
 }
