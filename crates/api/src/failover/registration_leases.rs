@@ -27,7 +27,7 @@ impl Registry {
         }
         let endpoints = body.endpoints.iter().cloned().map(PoolEndpoint::from_proto);
         let endpoints: Vec<_> = endpoints.collect::<Result<_, _>>().map_err(inside("endpoints"))?;
-        self.could_join(&service, endpoints.iter().map(|one| one.endpoint.clone()).collect())?;
+        self.could_join(&service, endpoints.iter().map(|one| &one.endpoint))?;
         let (ttl, replace) = (Duration::from_millis(body.ttl_ms), body.replace);
         let if_revision = body.if_revision;
         let request = LeasedRegistration { service, lease, ttl, endpoints, replace, if_revision };

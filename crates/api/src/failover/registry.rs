@@ -7,7 +7,7 @@ use holdfast_failover::registration::with_leased;
 use holdfast_state::analysis::agent_placement;
 use holdfast_state::{Command, Declared, Rejection, View};
 use holdfast_types::ServiceId;
-use holdfast_types::spec::{Endpoint, Quorum, RegionRule, Service};
+use holdfast_types::spec::{Check, Endpoint, Quorum, RegionRule, Service, SpecError};
 use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_server::RegistryService;
@@ -36,6 +36,13 @@ fn blind_after(view: &View, rule: &Quorum) -> Vec<String> {
     let losses =
         agent_placement::blind_after(rule, &selected, view.answers.logic_version).into_iter();
     losses.filter(|loss| !usual.contains(loss)).map(|loss| loss.to_string()).collect()
+}
+
+/// Returns `true` unless the stored service has this endpoint with the same address and probe.
+fn is_new(stored: Option<&Service>, endpoint: &Endpoint) -> bool {
+    let known = stored.and_then(|stored| stored.endpoint(&endpoint.name));
+    known
+        .is_none_or(|(_, known)| known.address != endpoint.address || known.probe != endpoint.probe)
 }
 
 /// RegistryService.
@@ -123,30 +130,34 @@ impl Registry {
     /// is taken again as it is, since an earlier release accepted it; observers say why they cannot judge it.
     fn passable(&self, service: &Service) -> Result<(), Refusal> {
         let view = self.0.latest();
-        let stored = view.services.get(&service.id).map(|status| status.spec.clone());
-        let is_new = |endpoint: &&Endpoint| {
-            let known = stored.as_ref().and_then(|stored| stored.endpoint(&endpoint.name));
-            known.is_none_or(|(_, known)| {
-                known.address != endpoint.address || known.probe != endpoint.probe
-            })
-        };
+        let stored = view.services.get(&service.id).map(|status| &*status.spec);
         let all: Vec<&Endpoint> = service.endpoints().map(|(_, endpoint)| endpoint).collect();
-        let new: Vec<&Endpoint> = all.iter().copied().filter(is_new).collect();
+        let new: Vec<&Endpoint> = all.iter().copied().filter(|one| is_new(stored, one)).collect();
         let (possible, sealer) = (self.0.deps.possible, &self.0.deps.sealer);
-        let stored = stored.as_deref();
         let judged = service.checks.iter().try_for_each(|check| {
-            let is_stored = stored.is_some_and(|it| check_secrets::is_stored(it, check, sealer));
-            let subject = check.address.as_ref().and(all.first()).map(|it| check.subject(it));
-            match is_stored {
-                false if subject.is_some() => possible(check, &Vec::from_iter(&subject)),
-                true if subject.is_some() => Ok(()),
-                false => possible(check, &all),
-                // No endpoint could pass it, and the new ones are not to blame.
-                true if possible(check, &[]).is_err() => Ok(()),
-                true => possible(check, &new),
+            if stored.is_some_and(|it| check_secrets::is_stored(it, check, sealer)) {
+                return self.could_pass_stored(check, &new);
+            }
+            match check.address.as_ref().and(all.first()) {
+                Some(first) => possible(check, &[&check.subject(first)]),
+                None => possible(check, &all),
             }
         });
         judged.map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))
+    }
+
+    /// Checks that new endpoints could pass a check that is already stored.
+    fn could_pass_stored(&self, check: &Check, new: &[&Endpoint]) -> Result<(), SpecError> {
+        // A check with its own address does not probe the endpoints.
+        if new.is_empty() || check.address.is_some() {
+            return Ok(());
+        }
+        let possible = self.0.deps.possible;
+        match possible(check, new) {
+            // No endpoint could pass it, and the new ones are not to blame.
+            Err(_) if possible(check, &[]).is_err() => Ok(()),
+            judged => judged,
+        }
     }
 
     /// The command that registers an endpoint. Errors: it could not pass a check of its service.
@@ -155,23 +166,24 @@ impl Registry {
             body.endpoint.clone().ok_or_else(|| Refusal::field("endpoint", "it is missing"))?;
         let (service, pool) = (service_id(&body.service)?, named("pool", &body.pool)?);
         let endpoint = Endpoint::from_proto(proto).map_err(inside("endpoint"))?;
-        self.could_join(&service, vec![endpoint.clone()])?;
+        self.could_join(&service, [&endpoint])?;
         Ok(Command::RegisterEndpoint { service, pool, endpoint })
     }
 
     /// Checks that these endpoints could pass the checks of a service.
-    pub(super) fn could_join(&self, id: &ServiceId, new: Vec<Endpoint>) -> Result<(), Refusal> {
+    pub(super) fn could_join<'a>(
+        &self,
+        id: &ServiceId,
+        endpoints: impl IntoIterator<Item = &'a Endpoint>,
+    ) -> Result<(), Refusal> {
+        let view = self.0.latest();
         // Where there is no such service, the state says so.
-        let Some(status) = self.0.latest().services.get(id).cloned() else { return Ok(()) };
-        let mut service = Service::clone(&status.spec);
-        for pool in &mut service.pools {
-            pool.endpoints.retain(|known| new.iter().all(|one| one.name != known.name));
-        }
-        // In which pool they stand is nothing to the checks, and for the state to judge.
-        if let Some(pool) = service.pools.first_mut() {
-            pool.endpoints.extend(new);
-        }
-        self.passable(&service)
+        let Some(status) = view.services.get(id) else { return Ok(()) };
+        let stored = &*status.spec;
+        let new: Vec<&Endpoint> =
+            endpoints.into_iter().filter(|one| is_new(Some(stored), one)).collect();
+        let judged = stored.checks.iter().try_for_each(|check| self.could_pass_stored(check, &new));
+        judged.map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))
     }
 
     async fn list(
