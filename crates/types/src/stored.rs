@@ -179,6 +179,14 @@ fn version_of_empty<T: Serialize + ?Sized>(value: &T) -> Option<u32> {
     written.is_ok().then(|| context.newest.get())
 }
 
+/// Encodes a value with all parts of exactly this logic version, as a piece of a larger value that
+/// needs that version.
+pub fn encode_at<T: Serialize + ?Sized>(value: &T, version: u32) -> Vec<u8> {
+    let context = Context::new(version, Pass::Whole);
+    context.holds(version);
+    encode_in(value, &context).bytes
+}
+
 /// Returns the lowest logic version whose programs understand the whole value.
 pub fn needed_for<T: Serialize + ?Sized>(value: &T) -> u32 {
     let Encoded { version, beyond, lost, .. } = encode(value, u32::MAX);

@@ -15,7 +15,7 @@
 //! (a copied data directory) is an error that says so, and the agent starts without it.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek as _, Write};
+use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -24,6 +24,8 @@ use holdfast_types::GroupId;
 use holdfast_types::stored::{self, Encoded};
 use rustix::fs::{CWD, FallocateFlags, RenameFlags, fallocate, renameat_with};
 use sha2::{Digest, Sha256};
+
+use crate::view::lkg_body::{self, Layout, Versions};
 
 const MAGIC: [u8; 8] = *b"HOLDFLKG";
 /// The oldest version that is read: 2 more than the logic version whose parts the body has.
@@ -34,6 +36,10 @@ pub const NEWEST: u32 = OLDEST - 1 + stored::LOGIC_VERSION;
 const PREFIX: usize = 8 + 4 + 8 + 32;
 /// The largest file that is read: many times the largest state.
 pub const MAX_FILE: u64 = 1 << 30;
+/// The longest body.
+const MAX_BODY: u64 = MAX_FILE - PREFIX as u64;
+/// The size of the buffers through which a body is streamed.
+const BUFFER: usize = 128 << 10;
 /// The least by which the next file may be longer than the last on a full disk; a quarter of a long one.
 const GROWTH: u64 = 64 << 10;
 
@@ -126,20 +132,60 @@ pub enum LkgError {
     },
 }
 
+/// A file that this process has written, from which the next one copies the unchanged names.
+#[derive(Debug)]
+pub(crate) struct Saved {
+    prefix: Vec<u8>,
+    layout: Layout,
+}
+
+impl Saved {
+    /// Opens the file, if its body is still the one that was written.
+    ///
+    /// Without this check, the next file would give damaged bytes a valid checksum.
+    fn open(&self, path: &Path) -> Option<File> {
+        let file = File::open(path).ok()?;
+        (prefix_of(&file, &self.layout).ok()? == self.prefix).then_some(file)
+    }
+}
+
 /// Writes a view of `cluster` durably over what was at `path`. Blocks on the disk.
 pub fn save(path: &Path, cluster: &str, answers: &Answers) -> Result<(), LkgError> {
-    let bytes = encode(cluster, answers)?;
+    save_after(None, path, cluster, answers).map(drop)
+}
+
+/// As [`save`], but encodes only the names that differ from those of the `previous` file at `path`.
+pub(crate) fn save_after(
+    previous: Option<&Saved>,
+    path: &Path,
+    cluster: &str,
+    answers: &Answers,
+) -> Result<Saved, LkgError> {
+    let versions = Versions::of(answers, previous.map(|saved| &saved.layout));
+    let previous = previous
+        .filter(|saved| saved.layout.versions.of_body == versions.of_body)
+        .and_then(|saved| Some((&saved.layout, saved.open(path)?)));
+    let body = |out: &mut dyn Write| -> io::Result<Layout> {
+        let earlier = match &previous {
+            Some((layout, file)) => Some((*layout, read_body_from(file, layout.head)?)),
+            None => None,
+        };
+        lkg_body::write(out, (cluster, answers), &versions, earlier, MAX_BODY)
+    };
     let failed = |action| move |source| LkgError::Io { action, path: path.to_owned(), source };
     let directory = directory_of(path);
     fs::create_dir_all(directory).map_err(failed("make the directory of"))?;
     let beside = beside(path);
     let mut file = open_beside(&beside).map_err(failed("create"))?;
-    write_over(&mut file, &bytes).map_err(failed("write"))?;
+    let saved = write_over(&mut file, &body).map_err(failed("write"))?;
+    // A body that is too long is never used, and must not keep its room on the disk.
+    check_length(saved.layout.length).inspect_err(|_| drop(file.set_len(0)))?;
     file.sync_all().map_err(failed("make durable"))?;
     put_in_place(&beside, path).map_err(failed("put in place"))?;
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(failed("make durable"))?;
-    keep_room(&open_beside(&beside).map_err(failed("keep room for"))?, bytes.len() as u64);
-    Ok(())
+    let length = PREFIX as u64 + saved.layout.length;
+    keep_room(&open_beside(&beside).map_err(failed("keep room for"))?, length);
+    Ok(saved)
 }
 
 /// Reads the view of this cluster and group at `path`; `None` when there is no file. Blocks on the disk.
@@ -190,25 +236,81 @@ pub(crate) fn beside(path: &Path) -> PathBuf {
 
 /// Opens the file that is written next, with all the room it has.
 fn open_beside(beside: &Path) -> io::Result<File> {
-    OpenOptions::new().write(true).create(true).truncate(false).open(beside)
+    OpenOptions::new().read(true).write(true).create(true).truncate(false).open(beside)
 }
 
+/// Writes a body, as often as it is called.
+type WriteBody<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<Layout>;
+
 /// Writes in the room that a file has already.
-fn write_over(file: &mut File, bytes: &[u8]) -> io::Result<()> {
-    let (before, length) = (file.metadata()?, bytes.len() as u64);
-    match file.write_all(bytes) {
+fn write_over(file: &mut File, body: WriteBody<'_>) -> io::Result<Saved> {
+    let before = file.metadata()?;
+    let saved = match write_whole(file, body) {
         // Some file systems write elsewhere and free the old place later: they get that room back first.
-        Err(error) if error.kind() == io::ErrorKind::StorageFull && room(&before) >= length => {
+        Err(error)
+            if error.kind() == io::ErrorKind::StorageFull
+                && room(&before) >= PREFIX as u64 + body(&mut io::sink())?.length =>
+        {
             file.set_len(0)?;
-            file.rewind()?;
-            file.write_all(bytes)?;
+            write_whole(file, body)?
         }
         written => written?,
-    }
+    };
+    let length = PREFIX as u64 + saved.layout.length;
     if before.len() > length {
         // Whatever is behind the end goes as well; it is taken back before others have it.
         file.set_len(length)?;
         keep_room(file, length);
+    }
+    Ok(saved)
+}
+
+/// Writes the body, and then the prefix, whose checksum begins with the body's length.
+fn write_whole(mut file: &File, body: WriteBody<'_>) -> io::Result<Saved> {
+    file.seek(SeekFrom::Start(PREFIX as u64))?;
+    let mut out = BufWriter::with_capacity(BUFFER, file);
+    let layout = body(&mut out)?;
+    out.flush()?;
+    let prefix = prefix_of(file, &layout)?;
+    file.rewind()?;
+    file.write_all(&prefix)?;
+    Ok(Saved { prefix, layout })
+}
+
+/// Returns a reader at an offset in the body of a file.
+fn read_body_from(mut file: &File, offset: u64) -> io::Result<BufReader<&File>> {
+    file.seek(SeekFrom::Start(PREFIX as u64 + offset))?;
+    Ok(BufReader::with_capacity(BUFFER, file))
+}
+
+/// Computes the prefix for the body that a file has now.
+fn prefix_of(file: &File, layout: &Layout) -> io::Result<Vec<u8>> {
+    let mut prefix = fields(layout.versions.of_body, layout.length);
+    let mut hash = Sha256::new();
+    hash.update(&prefix[MAGIC.len()..]);
+    let mut body = read_body_from(file, 0)?.take(layout.length);
+    loop {
+        let bytes = body.fill_buf()?;
+        if bytes.is_empty() {
+            break;
+        }
+        hash.update(bytes);
+        let read = bytes.len();
+        body.consume(read);
+    }
+    prefix.extend_from_slice(&hash.finalize());
+    Ok(prefix)
+}
+
+/// The prefix without its checksum.
+fn fields(logic_version: u32, length: u64) -> Vec<u8> {
+    let version = OLDEST - 1 + logic_version;
+    [&MAGIC[..], &version.to_le_bytes()[..], &length.to_le_bytes()[..]].concat()
+}
+
+fn check_length(length: u64) -> Result<(), LkgError> {
+    if length > MAX_BODY {
+        return Err(LkgError::Encode { why: format!("it has more than {MAX_FILE} bytes") });
     }
     Ok(())
 }
@@ -248,15 +350,8 @@ fn encode(cluster: &str, answers: &Answers) -> Result<Vec<u8>, LkgError> {
         false => stored::encode(&content, version),
     };
     let length = body.len() as u64;
-    if length > MAX_FILE - PREFIX as u64 {
-        return Err(LkgError::Encode {
-            why: format!("it has {length} bytes of at most {MAX_FILE}"),
-        });
-    }
-    let mut bytes = Vec::with_capacity(PREFIX + body.len());
-    bytes.extend_from_slice(&MAGIC);
-    bytes.extend_from_slice(&(OLDEST - 1 + version).to_le_bytes());
-    bytes.extend_from_slice(&length.to_le_bytes());
+    check_length(length)?;
+    let mut bytes = fields(version, length);
     let digest = digest(&bytes[MAGIC.len()..], &body);
     bytes.extend_from_slice(&digest);
     bytes.extend_from_slice(&body);
@@ -323,6 +418,65 @@ mod tests {
 
     fn error_of(bytes: &[u8]) -> LkgError {
         decode(Path::new("lkg"), bytes).expect_err("damaged")
+    }
+
+    fn view(logic_version: u32, names: &[(&str, u64)]) -> Answers {
+        let entry = |&(name, epoch): &(&str, u64)| {
+            let terms = NameTerms { epoch: Epoch(epoch), ..NameTerms::default() };
+            let here = NameAnswers::new(terms, vec![].into());
+            (DnsName::new(name).expect("valid"), Arc::new(here))
+        };
+        Answers { logic_version, names: names.iter().map(entry).collect(), ..Answers::default() }
+    }
+
+    #[test]
+    fn a_file_made_from_changes_equals_the_view_encoded_at_once() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("answers.lkg");
+        let newest = stored::LOGIC_VERSION;
+        let plain = view(newest, &[("b.test", 1), ("d.test", 1)]);
+        // A label with any bytes and an external name each need a later version.
+        let binary = DnsName::new(r"\255.test").expect("valid");
+        let mut with_binary = plain.clone();
+        with_binary.names.insert(binary, Arc::new(NameAnswers::of_zone(vec![].into())));
+        let views = [
+            view(0, &[]),
+            view(1, &[("b.test", 1), ("c.test", 1), ("d.test", 1)]),
+            view(1, &[("a.test", 1), ("b.test", 1 << 40), ("d.test", 1), ("e.test", 2)]),
+            plain.clone(),
+            with_binary.clone(),
+            Answers { index: 1 << 20, ..with_binary },
+            plain.clone(),
+            Answers { external: plain.names.clone(), ..plain.clone() },
+            plain,
+            view(newest, &[]),
+        ];
+        let (mut previous, mut versions) = (None, std::collections::BTreeSet::new());
+        for (step, answers) in views.iter().enumerate() {
+            let saved = save_after(previous.as_ref(), &path, "prod", answers).expect("saved");
+            let expected = encode("prod", answers).expect("encodes");
+            assert_eq!(fs::read(&path).expect("written"), expected, "step {step}");
+            assert!(saved.open(&path).is_some(), "step {step}: the next file can copy from it");
+            versions.insert(saved.layout.versions.of_body);
+            previous = Some(saved);
+        }
+        assert_eq!(versions.len(), 3, "{versions:?}");
+    }
+
+    #[test]
+    fn damage_is_not_copied_into_the_next_file() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("answers.lkg");
+        let answers = view(1, &[("a.test", 1), ("b.test", 2)]);
+        let whole = encode("prod", &answers).expect("encodes");
+        let mut flipped = whole.clone();
+        flipped[whole.len() - 3] ^= 1;
+        let mut saved = save_after(None, &path, "prod", &answers).expect("saved");
+        for damaged in [&flipped[..], &whole[..whole.len() - 3], &whole[..0]] {
+            fs::write(&path, damaged).expect("written");
+            saved = save_after(Some(&saved), &path, "prod", &answers).expect("saved");
+            assert_eq!(fs::read(&path).expect("written"), whole);
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@
 //! - One write is under way at a time, and takes the newest view. A pause [`PAUSES`] times as long
 //!   follows, so that many changes do not keep the disk busy. While answers change all the time,
 //!   each pause is twice as long as the one before, up to [`LONGEST_PAUSE`].
-//! - Each write encodes all names. So for a file of very many, the interval and the longest pause
+//! - Each write copies all names. So for a file of very many, the interval and the longest pause
 //!   grow with their number ([`spacing`]). Whoever waits for such a file ends the pause.
 //! - A failed write is tried again after a back-off of at most 10 s, with the newest view.
 //! - A view that came from the file is not written back.
@@ -26,9 +26,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::base::blocking::in_passing_thread;
 use crate::base::metric;
-use crate::view::lkg::{self, LkgError};
+use crate::view::lkg::{self, LkgError, Saved};
 use crate::view::publish::{AnswersSource, Position, Published};
 
 /// The pause after a write, as a multiple of its duration.
@@ -41,8 +40,6 @@ const LONGEST_PAUSE: Duration = Duration::from_millis(500);
 const SPACING_A_NAME: Duration = Duration::from_micros(50);
 /// The longest such time.
 const LONGEST_SPACING: Duration = Duration::from_secs(5);
-/// A file of so many names is encoded by a thread of its own, which leaves no memory behind.
-const MANY_NAMES: usize = 10_000;
 /// The pause after the first failure. Each further failure doubles it.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
@@ -141,6 +138,8 @@ pub(crate) struct LkgWriter {
     file: LastKnownGood,
     /// The answers that were written last, with which the next view is compared.
     written: Option<(Position, Arc<Answers>)>,
+    /// The file that was written last, unless a write has failed since.
+    saved: Option<Saved>,
     status: watch::Sender<LkgStatus>,
     awaited: Arc<Notify>,
     failures: u32,
@@ -155,6 +154,7 @@ impl LkgWriter {
             source,
             file,
             written: None,
+            saved: None,
             status,
             awaited: Arc::default(),
             failures: 0,
@@ -273,17 +273,19 @@ impl LkgWriter {
         }
     }
 
-    async fn write(&self, newest: Arc<Published>) -> Result<(), LkgError> {
+    async fn write(&mut self, newest: Arc<Published>) -> Result<(), LkgError> {
         let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
         let (source, answers) = (self.source.clone(), self.source.for_file(&newest));
+        let previous = self.saved.take();
         let write = move || {
-            let save = || lkg::save(&path, &cluster, &answers);
-            let saved =
-                if answers.names.len() < MANY_NAMES { save() } else { in_passing_thread(save) };
-            saved.map(|()| source.note_filed(answers))
+            lkg::save_after(previous.as_ref(), &path, &cluster, &answers)
+                .inspect(|_| source.note_filed(answers))
         };
         let written = tokio::task::spawn_blocking(write).await;
-        written.unwrap_or_else(|panicked| Err(LkgError::Encode { why: panicked.to_string() }))
+        let saved =
+            written.map_err(|panicked| LkgError::Encode { why: panicked.to_string() })??;
+        self.saved = Some(saved);
+        Ok(())
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod history;
 pub(crate) mod lane_files;
 pub(crate) mod leases;
 pub mod lkg;
+mod lkg_body;
 pub(crate) mod lkg_writer;
 pub(crate) mod presign;
 pub(crate) mod publish;
