@@ -158,7 +158,7 @@ impl ReplicaChecker {
                 () = cancel.cancelled() => return,
                 () = tokio::time::sleep(self.group.calm_pause(COMPARE_EVERY)) => {}
             }
-            self.sums.follow(&self.group, &mut sum).await;
+            self.sums.follow(&self.group, &mut sum);
             self.compare_once().await;
         }
     }

@@ -13,8 +13,6 @@ use holdfast_wire::agent::StateSum;
 
 /// How many sums are kept: four minutes' worth.
 const KEPT: usize = 12;
-/// So many changes are counted at a time, before others get the thread: about a millisecond.
-const AT_A_TIME: usize = 100;
 
 /// Recent checksums, oldest first.
 #[derive(Debug, Default)]
@@ -22,19 +20,13 @@ pub(crate) struct StateChecksums(Mutex<VecDeque<StateSum>>);
 
 impl StateChecksums {
     /// Brings `sum` to the state that was marked last, and keeps the result.
-    pub(crate) async fn follow(&self, group: &Group, sum: &mut Sum) {
+    pub(crate) fn follow(&self, group: &Group, sum: &mut Sum) {
         let Some(marked) = group.marked_state() else { return };
         if self.newest().is_some_and(|newest| newest.index >= marked.index) {
             return;
         }
-        // A large zone may be one change.
-        beside_other_tasks(|| sum.begin(marked.as_ref().clone()));
-        while beside_other_tasks(|| sum.count(AT_A_TIME)) {
-            tokio::task::yield_now().await;
-        }
-        if let Some((index, result)) = beside_other_tasks(|| sum.result()) {
-            self.keep(StateSum { format: Sum::FORMAT, index, sum: result });
-        }
+        let result = beside_other_tasks(|| sum.advance(&marked));
+        self.keep(StateSum { format: Sum::FORMAT, index: marked.index, sum: result });
     }
 
     fn keep(&self, sum: StateSum) {

@@ -12,158 +12,140 @@
 //! includes the log index of its copy, not its records: the audit chain has their digest.
 
 use alloc::collections::BTreeMap;
-use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_failover::outages::Outages;
-use holdfast_ops::alert::{Alert, AlertKey, GroupKey, GroupState};
-use holdfast_ops::incident::Incident;
-use holdfast_ops::resource::ResourceKey;
-use holdfast_ops::slo::Objective;
-use holdfast_types::id::{IncidentId, RequestId, ResourceName, ServiceId};
-use holdfast_types::name::DnsName;
+use holdfast_types::id::ServiceId;
 use holdfast_types::shared_map::SharedMap;
-use holdfast_types::spec::{Record, Zone};
 use holdfast_types::stored;
 use serde::Serialize;
 
 use crate::audit::chain::Hash;
-use crate::recovery::run::PlanRun;
 use crate::resources::revision::{Revision, Revisions, Undo};
-use crate::resources::window_schedule::Plan;
-use crate::{ServiceState, Snapshot, StoredReply, ZoneState};
+use crate::{Snapshot, ZoneState};
+
+/// Hash of one object, or a sum of such hashes.
+type Lanes = [u64; 4];
 
 /// Sum of a state, updated from one state to the next.
 #[derive(Debug, Default)]
 pub struct Sum {
-    /// State to which the sum belongs, once all changes are counted.
+    /// State to which the sum belongs.
     of: Option<Snapshot>,
-    lanes: [u64; 4],
-    open: Vec<Change>,
+    total: Total,
+    /// Hash of each service, so that its old state is not encoded again when it changes.
+    services: BTreeMap<ServiceId, Lanes>,
 }
 
-/// Old and new version of one object.
-#[derive(Debug)]
-enum Change {
-    Service(Pair<Arc<ServiceState>>),
-    Declared(Pair<Arc<Zone>>),
-    /// Data of a zone besides its records.
-    Zone(Pair<ZoneState>),
-    /// Records that updates made at a name of a zone.
-    Updated(Pair<(DnsName, DnsName, Vec<Record>)>),
-    Reply(Pair<(RequestId, StoredReply)>),
-    Revisions(Pair<(String, Revisions)>),
-    Owner(Pair<(String, String)>),
-    Alert(Pair<(AlertKey, Arc<Alert>)>),
-    /// Last notices about a group of alerts.
-    Group(Pair<(GroupKey, Arc<GroupState>)>),
-    /// When a declared window takes place.
-    Plan(Pair<(ResourceKey, Arc<Plan>)>),
-    Incident(Pair<(IncidentId, Arc<Incident>)>),
-    /// Outages of a service.
-    Outages(Pair<(ServiceId, Arc<Outages>)>),
-    Objective(Pair<(ResourceName, Arc<Objective>)>),
-    Run(Pair<Arc<PlanRun>>),
+/// Sum of the hashes of objects under one logic version.
+#[derive(Debug, Default)]
+struct Total {
+    lanes: Lanes,
+    version: u32,
 }
 
-type Pair<T> = [Option<T>; 2];
+impl Total {
+    /// Hashes an object of the kind with this tag.
+    fn hash(&self, tag: u8, object: impl Serialize) -> Lanes {
+        let Hash(bytes) = stored::hash(&(tag, object), self.version);
+        let mut lanes = [0; 4];
+        for (lane, bytes) in lanes.iter_mut().zip(bytes.as_chunks().0) {
+            *lane = u64::from_be_bytes(*bytes);
+        }
+        lanes
+    }
+
+    /// Subtracts the old hash of an object and adds the new one.
+    fn replace_hash(&mut self, pair: [Option<Lanes>; 2]) {
+        let [old, new] = pair.map(Option::unwrap_or_default);
+        for (lane, (old, new)) in self.lanes.iter_mut().zip(old.into_iter().zip(new)) {
+            *lane = lane.wrapping_sub(old).wrapping_add(new);
+        }
+    }
+
+    /// Replaces the old version of an object with the new one.
+    fn replace<T: Serialize>(&mut self, tag: u8, pair: [Option<T>; 2]) {
+        let hashes = pair.map(|object| object.map(|object| self.hash(tag, object)));
+        self.replace_hash(hashes);
+    }
+
+    /// Replaces the entries that differ between two maps; each is hashed with its key.
+    fn replace_entries<K, V>(&mut self, tag: u8, before: &SharedMap<K, V>, next: &SharedMap<K, V>)
+    where
+        K: Ord + Serialize,
+        V: PartialEq + Serialize,
+    {
+        for (key, old, new) in before.differences(next) {
+            self.replace(tag, [old, new].map(|value| value.map(|value| (key, value))));
+        }
+    }
+
+    /// Replaces the parts that differ between two states of a zone.
+    fn replace_zone(&mut self, pair: [Option<&ZoneState>; 2]) {
+        self.replace(2, pair.map(|state| state.map(marks)));
+        let declared = pair.map(|state| state.map(|state| &state.zone));
+        if declared[0] != declared[1] {
+            self.replace(1, declared);
+        }
+        let Some(apex) = declared[0].or(declared[1]).map(|zone| &zone.name) else { return };
+        let none = SharedMap::new();
+        let [before, next] = pair.map(|state| state.map_or(&none, |state| &state.dynamic));
+        for (name, old, new) in before.differences(next) {
+            self.replace(3, [old, new].map(|records| records.map(|records| (apex, name, records))));
+        }
+    }
+}
 
 impl Sum {
     /// Format of the computation; replicas do not compare sums of different formats.
     pub const FORMAT: u32 = 1;
 
-    /// Starts the step to another state, which leaves the changes since the last one to be counted.
-    pub fn begin(&mut self, next: Snapshot) {
-        let same_rules = self.of.as_ref().is_some_and(|of| of.logic_version == next.logic_version);
-        if !same_rules || !self.open.is_empty() {
+    /// Moves to another state and returns its sum. It hashes every change since the last state.
+    pub fn advance(&mut self, next: &Snapshot) -> Hash {
+        let before = self.of.take().filter(|of| of.logic_version == next.logic_version);
+        let before = before.unwrap_or_else(|| {
             *self = Self::default();
+            Snapshot::empty(next.group)
+        });
+        let total = &mut self.total;
+        total.version = next.logic_version;
+        for (id, _, state) in before.services.differences(&next.services) {
+            let new = state.map(|state| total.hash(0, state));
+            let old = match new {
+                Some(hash) => self.services.insert(id.clone(), hash),
+                None => self.services.remove(id),
+            };
+            total.replace_hash([old, new]);
         }
-        let nothing = Snapshot::empty(next.group);
-        let before = self.of.as_ref().unwrap_or(&nothing);
-        for (_, old, new) in before.services.differences(&next.services) {
-            self.open.push(Change::Service([old.cloned(), new.cloned()]));
+        for (_, old) in before.zones.iter().filter(|(apex, _)| !next.zones.contains_key(*apex)) {
+            total.replace_zone([Some(old), None]);
         }
-        for (id, old, new) in before.replies.differences(&next.replies) {
-            let with_id = |outcome: Option<&StoredReply>| Some((*id, outcome?.clone()));
-            self.open.push(Change::Reply([with_id(old), with_id(new)]));
-        }
-        for (name, old, new) in before.revisions.differences(&next.revisions) {
-            let with_name = |kept: Option<&Revisions>| Some((name.clone(), kept?.clone()));
-            self.open.push(Change::Revisions([with_name(old), with_name(new)]));
-        }
-        for (name, old, new) in before.owners.differences(&next.owners) {
-            let with_name = |owner: Option<&String>| Some((name.clone(), owner?.clone()));
-            self.open.push(Change::Owner([with_name(old), with_name(new)]));
-        }
-        for (key, old, new) in before.alerts.differences(&next.alerts) {
-            let with_key = |alert: Option<&Arc<Alert>>| Some((key.clone(), alert?.clone()));
-            self.open.push(Change::Alert([with_key(old), with_key(new)]));
-        }
-        for (key, old, new) in before.groups.differences(&next.groups) {
-            let with_key = |state: Option<&Arc<GroupState>>| Some((key.clone(), state?.clone()));
-            self.open.push(Change::Group([with_key(old), with_key(new)]));
-        }
-        for (key, old, new) in before.plans.differences(&next.plans) {
-            let with_key = |plan: Option<&Arc<Plan>>| Some((key.clone(), plan?.clone()));
-            self.open.push(Change::Plan([with_key(old), with_key(new)]));
-        }
-        for (id, old, new) in before.incidents.differences(&next.incidents) {
-            let with_id = |incident: Option<&Arc<Incident>>| Some((*id, incident?.clone()));
-            self.open.push(Change::Incident([with_id(old), with_id(new)]));
-        }
-        for (id, old, new) in before.outages.differences(&next.outages) {
-            let with_id = |outages: Option<&Arc<Outages>>| Some((id.clone(), outages?.clone()));
-            self.open.push(Change::Outages([with_id(old), with_id(new)]));
-        }
-        for (name, old, new) in before.objectives.differences(&next.objectives) {
-            let with_name = |one: Option<&Arc<Objective>>| Some((name.clone(), one?.clone()));
-            self.open.push(Change::Objective([with_name(old), with_name(new)]));
-        }
-        let runs = before.runs.differences(&next.runs);
-        self.open.extend(runs.map(|(_, old, new)| Change::Run([old.cloned(), new.cloned()])));
-        let gone = before.zones.iter().filter(|(apex, _)| !next.zones.contains_key(*apex));
-        gone.for_each(|(_, old)| self.open.extend(of_zone([Some(old), None])));
         for (apex, new) in &next.zones {
             let old = before.zones.get(apex);
             if old != Some(new) {
-                self.open.extend(of_zone([old, Some(new)]));
+                total.replace_zone([old, Some(new)]);
             }
         }
-        self.of = Some(next);
-    }
-
-    /// Counts at most `most` changes, and returns `true` if more are left.
-    pub fn count(&mut self, most: usize) -> bool {
-        let version = self.of.as_ref().map_or(1, |of| of.logic_version);
-        let from = self.open.len().saturating_sub(most);
-        for change in self.open.drain(from..) {
-            let [old, new] = match &change {
-                Change::Service(pair) => lanes(pair, version, |state| (0, state)),
-                Change::Declared(pair) => lanes(pair, version, |zone| (1, zone)),
-                Change::Zone(pair) => lanes(pair, version, |state| (2, marks(state))),
-                Change::Updated(pair) => lanes(pair, version, |records| (3, records)),
-                Change::Reply(pair) => lanes(pair, version, |reply| (4, reply)),
-                Change::Revisions(pair) => lanes(pair, version, |kept| (5, changes_in(kept))),
-                Change::Owner(pair) => lanes(pair, version, |owner| (6, owner)),
-                Change::Alert(pair) => lanes(pair, version, |alert| (7, alert)),
-                Change::Group(pair) => lanes(pair, version, |group| (8, group)),
-                Change::Plan(pair) => lanes(pair, version, |plan| (9, plan)),
-                Change::Incident(pair) => lanes(pair, version, |incident| (10, incident)),
-                Change::Outages(pair) => lanes(pair, version, |outages| (11, outages)),
-                Change::Objective(pair) => lanes(pair, version, |objective| (12, objective)),
-                Change::Run(pair) => lanes(pair, version, |run| (22, run)),
-            };
-            for (lane, (old, new)) in self.lanes.iter_mut().zip(old.into_iter().zip(new)) {
-                *lane = lane.wrapping_sub(old).wrapping_add(new);
-            }
+        total.replace_entries(4, &before.replies, &next.replies);
+        for (name, old, new) in before.revisions.differences(&next.revisions) {
+            total.replace(5, [old, new].map(|kept| kept.map(|kept| (name, changes_in(kept)))));
         }
-        !self.open.is_empty()
+        total.replace_entries(6, &before.owners, &next.owners);
+        total.replace_entries(7, &before.alerts, &next.alerts);
+        total.replace_entries(8, &before.groups, &next.groups);
+        total.replace_entries(9, &before.plans, &next.plans);
+        total.replace_entries(10, &before.incidents, &next.incidents);
+        total.replace_entries(11, &before.outages, &next.outages);
+        total.replace_entries(12, &before.objectives, &next.objectives);
+        for (_, old, new) in before.runs.differences(&next.runs) {
+            total.replace(22, [old, new]);
+        }
+        self.of = Some(next.clone());
+        self.with_rest(next)
     }
 
-    /// Returns the log index of the state and its sum; `None` while changes are left.
-    pub fn result(&self) -> Option<(u64, Hash)> {
-        let of = self.of.as_ref().filter(|_| self.open.is_empty())?;
+    /// Hashes the total together with the parts of a state that it does not cover.
+    fn with_rest(&self, of: &Snapshot) -> Hash {
         let (services, replies) = (SharedMap::new(), SharedMap::new());
         let (revisions, owners) = (SharedMap::new(), SharedMap::new());
         let (alerts, groups) = (SharedMap::new(), SharedMap::new());
@@ -185,8 +167,8 @@ impl Sum {
             runs: SharedMap::new(),
             ..of.clone()
         };
-        let all = (self.lanes, rest);
-        let hash = if of.pending.is_empty() {
+        let all = (self.total.lanes, rest);
+        if of.pending.is_empty() {
             stored::hash(&all, of.logic_version)
         } else {
             // What they would restore was in the sum when it was in force.
@@ -196,27 +178,8 @@ impl Sum {
                 .iter()
                 .map(|(id, run)| (id, run.until, run.changes.iter().map(undo).collect::<Vec<_>>()));
             stored::hash(&(all, waiting.collect::<Vec<_>>()), of.logic_version)
-        };
-        Some((of.index, hash))
+        }
     }
-}
-
-/// Returns the differences between two states of a zone.
-fn of_zone(pair: [Option<&ZoneState>; 2]) -> Vec<Change> {
-    let declared = pair.map(|state| state.map(|state| state.zone.clone()));
-    let none = SharedMap::new();
-    let [old, new] = pair.map(|state| state.map_or(&none, |state| &state.dynamic));
-    let apex = declared.iter().flatten().next().map(|zone| zone.name.clone());
-    let mut changes = Vec::from([Change::Zone(pair.map(Option::<&_>::cloned))]);
-    if declared[0] != declared[1] {
-        changes.push(Change::Declared(declared));
-    }
-    for (name, old, new) in old.differences(new) {
-        let with_names =
-            |records: Option<&Vec<Record>>| Some((apex.clone()?, name.clone(), records?.clone()));
-        changes.push(Change::Updated([with_names(old), with_names(new)]));
-    }
-    changes
 }
 
 /// Returns the data of a zone besides its records.
@@ -229,26 +192,9 @@ fn marks(state: &ZoneState) -> impl Serialize {
 
 /// Returns the revisions of a declaration without their content, which the sum covered when it was
 /// in force.
-fn changes_in((name, revisions): &(String, Revisions)) -> impl Serialize {
+fn changes_in(revisions: &Revisions) -> impl Serialize {
     let change = |one: &Revision| (one.revision, one.at, one.bytes, one.reason.clone());
-    (name.clone(), revisions.iter().map(change).collect::<Vec<_>>())
-}
-
-/// Returns the hashes of two values; zero for an absent one.
-fn lanes<'a, T, S: Serialize>(
-    pair: &'a Pair<T>,
-    version: u32,
-    summed: impl Fn(&'a T) -> (u8, S),
-) -> [[u64; 4]; 2] {
-    pair.each_ref().map(|value| {
-        let Some(value) = value else { return [0; 4] };
-        let Hash(bytes) = stored::hash(&summed(value), version);
-        let mut lanes = [0; 4];
-        for (lane, bytes) in lanes.iter_mut().zip(bytes.as_chunks().0) {
-            *lane = u64::from_be_bytes(*bytes);
-        }
-        lanes
-    })
+    revisions.iter().map(change).collect::<Vec<_>>()
 }
 
 #[cfg(test)]
@@ -257,7 +203,8 @@ mod tests {
 
     use holdfast_types::id::GroupId;
     use holdfast_types::name::DnsName;
-    use holdfast_types::spec::{NameServer, Record, RecordData, Soa};
+    use holdfast_types::spec::fixtures::{service, zone};
+    use holdfast_types::spec::{NameServer, Record, RecordData, Soa, Zone};
     use holdfast_types::time::Timestamp;
 
     use super::*;
@@ -281,18 +228,37 @@ mod tests {
                 data: RecordData::A([192, 0, 2, last].into()),
             })
             .collect();
+        apply(state, Command::ApplyZone { zone, if_revision: None });
+    }
+
+    fn apply(state: &mut State, command: Command) {
         let index = state.index() + 1;
-        let command = Command::ApplyZone { zone, if_revision: None };
         let at = Timestamp(1000 * index);
         let entry = Entry { at, request_id: None, actor: Actor::system(), command, digest: None };
         state.apply(index, &entry).outcome.result.expect("possible");
     }
 
-    fn fresh(state: &State) -> Option<(u64, Hash)> {
-        let mut sum = Sum::default();
-        sum.begin(state.snapshot().clone());
-        while sum.count(1) {}
-        sum.result()
+    fn fresh(state: &State) -> Hash {
+        Sum::default().advance(state.snapshot())
+    }
+
+    #[test]
+    fn the_remembered_hash_of_a_service_follows_its_changes() {
+        let (mut state, mut sum) = (State::new(GroupId(1)), Sum::default());
+        let mut renamed = service();
+        renamed.dns.name = name("renamed.example.test");
+        let commands = [
+            Command::ApplyZone { zone: zone(), if_revision: None },
+            Command::ApplyService { service: service(), if_revision: None },
+            Command::ApplyService { service: renamed, if_revision: None },
+            Command::DeleteService { id: service().id, if_revision: None },
+            Command::ApplyService { service: service(), if_revision: None },
+        ];
+        for command in commands {
+            apply(&mut state, command);
+            assert_eq!(sum.advance(state.snapshot()), fresh(&state));
+            assert_eq!(sum.services.len(), state.snapshot().services.len());
+        }
     }
 
     #[test]
@@ -301,11 +267,8 @@ mod tests {
         let mut seen = Vec::new();
         for (apex, size) in [("a.test", 1), ("b.test", 2), ("a.test", 3), ("b.test", 1)] {
             declare(&mut state, apex, size);
-            sum.begin(state.snapshot().clone());
-            assert_eq!(sum.result(), None, "changes are open");
-            while sum.count(2) {}
-            assert_eq!(sum.result(), fresh(&state));
-            seen.push(sum.result());
+            assert_eq!(sum.advance(state.snapshot()), fresh(&state));
+            seen.push(fresh(&state));
         }
         let mut other = state.snapshot().clone();
         other.zones.remove(&name("a.test"));
