@@ -7,6 +7,7 @@
 //! they agree.
 
 use alloc::sync::Arc;
+use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::observation::ObserverState;
@@ -107,6 +108,20 @@ const STUB: [u8; 2] = [VERSIONED, 0];
 /// Length of a hash in bytes.
 const HASH_BYTES: usize = 32;
 
+/// Reads the sequence and the previous hash that begin a record, and returns the rest.
+fn split_position(bytes: &[u8]) -> Option<((u64, Hash), &[u8])> {
+    let (sequence, rest) = stored::decode_part::<u64>(bytes, 1)?;
+    let (previous, rest) = rest.split_first_chunk::<HASH_BYTES>()?;
+    Some(((sequence, Hash(*previous)), rest))
+}
+
+/// Encodes the sequence and the previous hash that begin a record.
+fn encode_position(sequence: u64, previous: Hash) -> Vec<u8> {
+    let mut bytes = stored::encode(&sequence, 1).bytes;
+    bytes.extend_from_slice(&previous.0);
+    bytes
+}
+
 /// Content of a stub: log index, time, service, class, the number of its pruning, and the digest
 /// of the stub before it.
 type StubContent = (u64, Timestamp, Option<ServiceId>, RetentionClass, u64, u128);
@@ -152,7 +167,7 @@ impl Record {
     }
 
     fn written(sequence: u64, previous: Hash, content: Content, encoded: &Encoded) -> Self {
-        let mut bytes = stored::encode(&(sequence, previous), 1).bytes;
+        let mut bytes = encode_position(sequence, previous);
         if encoded.version > 1 {
             bytes.extend(stored::encode(&(VERSIONED, encoded.version), 1).bytes);
         }
@@ -170,7 +185,7 @@ impl Record {
     }
 
     fn stub(sequence: u64, previous: Hash, hash: Hash, kept: StubContent) -> Self {
-        let mut bytes = stored::encode(&(sequence, previous), 1).bytes;
+        let mut bytes = encode_position(sequence, previous);
         bytes.extend(STUB);
         bytes.extend(stored::encode(&kept, AUDIT_STUBS).bytes);
         bytes.extend(hash.0);
@@ -184,7 +199,7 @@ impl Record {
     /// Reads a stub; `None` unless the bytes are exactly those of one.
     fn read_stub(bytes: &[u8]) -> Option<Self> {
         let (hashed, hash) = bytes.split_last_chunk::<HASH_BYTES>()?;
-        let ((sequence, previous), rest): ((u64, Hash), _) = stored::decode_part(hashed, 1)?;
+        let ((sequence, previous), rest) = split_position(hashed)?;
         let kept = stored::decode(rest.strip_prefix(STUB.as_slice())?, AUDIT_STUBS)?;
         Some(Self::stub(sequence, previous, Hash(*hash), kept))
             .filter(|stub| stub.as_bytes() == bytes)
@@ -192,8 +207,7 @@ impl Record {
 
     /// Returns `true` if these stored bytes have the mark of a stub.
     pub fn is_stub(bytes: &[u8]) -> bool {
-        let parts: Option<((u64, Hash), _)> = stored::decode_part(bytes, 1);
-        parts.is_some_and(|(_, rest)| rest.starts_with(&STUB))
+        split_position(bytes).is_some_and(|(_, rest)| rest.starts_with(&STUB))
     }
 
     /// Returns `true` if this is the stub of a pruned record.
@@ -219,7 +233,7 @@ impl Record {
             return Self::read_stub(bytes);
         }
         let Link { sequence, previous, hash, .. } = Link::read(bytes)?;
-        let (_, rest): ((u64, Hash), _) = stored::decode_part(bytes, 1)?;
+        let (_, rest) = split_position(bytes)?;
         let content = rest.get(..rest.len().checked_sub(HASH_BYTES)?)?;
         let (version, content) = match content.split_first() {
             Some((&VERSIONED, marked)) => stored::decode_part(marked, 1)?,
@@ -267,9 +281,9 @@ impl Link {
     /// Reads the link of a stored record; `None` if the bytes are too short for one.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let (hashed, hash) = bytes.split_last_chunk::<HASH_BYTES>()?;
-        let ((sequence, previous), _) = stored::decode_part(hashed, 1)?;
+        let ((sequence, previous), content) = split_position(hashed)?;
         let hash = Hash(*hash);
-        let is_pruned = Record::is_stub(hashed);
+        let is_pruned = content.starts_with(&STUB);
         let is_intact =
             if is_pruned { Record::read_stub(bytes).is_some() } else { Hash::of(hashed) == hash };
         Some(Self { sequence, previous, hash, is_intact, is_pruned })
