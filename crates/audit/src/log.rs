@@ -181,6 +181,15 @@ impl AuditLog {
     /// Records that are already stored are compared, so an append whose future was dropped can be
     /// repeated.
     pub async fn append(&self, records: Vec<Record>, through: u64) -> Result<(), AppendError> {
+        self.append_shared(records.into_iter().map(Arc::new).collect(), through).await
+    }
+
+    /// As [`append`](Self::append), for a caller that keeps the records until they are durable.
+    pub async fn append_shared(
+        &self,
+        records: Vec<Arc<Record>>,
+        through: u64,
+    ) -> Result<(), AppendError> {
         for work in take_apart(records, through)? {
             self.submit(work).await?;
         }
@@ -189,7 +198,7 @@ impl AuditLog {
 
     /// As [`append`](Self::append), but returns [`AppendError::Full`] instead of waiting.
     pub fn try_append(&self, records: Vec<Record>, through: u64) -> Result<(), AppendError> {
-        let works = take_apart(records, through)?;
+        let works = take_apart(records.into_iter().map(Arc::new).collect(), through)?;
         match self.lane() {
             Lane::Inline(writer) => works.into_iter().try_for_each(|work| self.run(writer, work)),
             Lane::Queue(sender) => {
@@ -453,7 +462,7 @@ fn begin(
 
 /// Checks that `records` continue the chain, and returns its new head. The writer compares older
 /// records.
-fn admit(accepted: Head, records: &[Record]) -> Result<Head, AppendError> {
+fn admit(accepted: Head, records: &[Arc<Record>]) -> Result<Head, AppendError> {
     let mut head = accepted;
     for record in records.iter().filter(|record| record.sequence > accepted.length) {
         let (expected, got) = (head.length + 1, record.sequence);
@@ -470,7 +479,7 @@ fn admit(accepted: Head, records: &[Record]) -> Result<Head, AppendError> {
 }
 
 /// Splits an append into pieces of work. Only the last one completes the log index `through`.
-fn take_apart(mut records: Vec<Record>, through: u64) -> Result<Vec<WriterJob>, AppendError> {
+fn take_apart(mut records: Vec<Arc<Record>>, through: u64) -> Result<Vec<WriterJob>, AppendError> {
     for pair in records.windows(2) {
         if pair[1].sequence != pair[0].sequence + 1 {
             return Err(AppendError::Disordered { after: pair[0].sequence, got: pair[1].sequence });

@@ -42,7 +42,7 @@ pub(crate) const MAX_RECORD_BYTES: usize = 4 << 20;
 #[derive(Debug)]
 pub(crate) enum WriterJob {
     /// Store records. With them, all records up to the log index `through` are complete.
-    Append { records: Vec<Record>, through: u64 },
+    Append { records: Vec<Arc<Record>>, through: u64 },
     /// Extend the chain to this head, and leave a hole.
     ///
     /// `through` is the log index of an installed snapshot. Without one, the log can still derive

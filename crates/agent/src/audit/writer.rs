@@ -55,7 +55,7 @@ const LONGEST_MEND_PAUSE: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone)]
 enum PendingWrite {
     /// Records, and their bytes.
-    Records(Arc<[Record]>, usize),
+    Records(Arc<[Arc<Record>]>, usize),
     /// A snapshot was installed, whose chain ends here.
     Reach(Head),
     /// Records up to here were passed over.
@@ -63,7 +63,7 @@ enum PendingWrite {
 }
 
 impl PendingWrite {
-    fn records(&self) -> &[Record] {
+    fn records(&self) -> &[Arc<Record>] {
         match self {
             Self::Records(records, _) => records,
             Self::Reach(_) | Self::Skipped(_) => &[],
@@ -80,13 +80,13 @@ impl PendingWrite {
     /// Where the chain stands after it.
     fn end(&self) -> Option<Head> {
         match self {
-            Self::Records(records, _) => records.last().map(Record::head),
+            Self::Records(records, _) => records.last().map(|record| record.head()),
             Self::Reach(head) | Self::Skipped(head) => Some(*head),
         }
     }
 }
 
-fn records_of(parcels: &[PendingWrite]) -> Vec<Record> {
+fn records_of(parcels: &[PendingWrite]) -> Vec<Arc<Record>> {
     parcels.iter().flat_map(PendingWrite::records).cloned().collect()
 }
 
@@ -215,12 +215,12 @@ impl AuditWriter {
     async fn store(&self, parcels: &[PendingWrite]) -> Result<(), Halted> {
         let records = records_of(parcels);
         let through = records.last().map_or(0, |record| record.content.index);
-        let below = records.first().map(before);
-        let mut result = self.log.append(records, through).await;
+        let below = records.first().map(|record| before(record));
+        let mut result = self.log.append_shared(records, through).await;
         if let (Err(AppendError::Gap { expected, got }), Some(below)) = (&result, below) {
             tracing::warn!(expected, got, "audit records are missing; fetching them from a peer");
             self.log.skip_to(below).await?;
-            result = self.log.append(records_of(parcels), through).await;
+            result = self.log.append_shared(records_of(parcels), through).await;
         }
         match result {
             Ok(()) => Ok(()),
@@ -306,7 +306,7 @@ impl Buffer {
                     );
                 }
                 if full || self.skipped.is_some() {
-                    self.skipped = records.last().map(Record::head).or(self.skipped);
+                    self.skipped = records.last().map(|record| record.head()).or(self.skipped);
                     return;
                 }
                 self.bytes += bytes;
@@ -330,12 +330,12 @@ impl Buffer {
         for parcel in &self.parcels {
             let records = parcel.records();
             count += records.len();
-            let follows = end.is_some() && records.first().map(before) == end;
+            let follows = end.is_some() && records.first().map(|record| before(record)) == end;
             let shares = next.is_empty() || follows && count <= RECORDS_AT_ONCE;
             if !shares {
                 break;
             }
-            end = records.last().map(Record::head);
+            end = records.last().map(|record| record.head());
             next.push(parcel.clone());
         }
         next
@@ -393,7 +393,7 @@ impl AuditSink for AuditWriter {
             self.count_unsettled(&records);
             self.tap.notice(&records);
             let bytes = records.iter().map(|record| record.as_bytes().len()).sum();
-            self.put(PendingWrite::Records(records.into(), bytes));
+            self.put(PendingWrite::Records(records.into_iter().map(Arc::new).collect(), bytes));
         }
     }
 

@@ -128,7 +128,10 @@ async fn a_hole_that_is_told_and_filled_in_one_write_keeps_what_filled_it() {
     let (reply, answer) = tokio::sync::oneshot::channel();
     let group = vec![
         WriterJob::Reach { head: head_of(&chain(TO)), through: Some(60) },
-        WriterJob::Append { records: part(31, 32), through: 64 },
+        WriterJob::Append {
+            records: part(31, 32).into_iter().map(Into::into).collect(),
+            through: 64,
+        },
         WriterJob::Backfill { records: part(11, 25), reply },
     ];
     Writer::new(Arc::new(store.clone()), shared, position, 1024).process(group);
