@@ -20,16 +20,17 @@ impl Aliases {
         Self(with_alias.map(|(name, _)| (name.clone(), ())).collect())
     }
 
-    /// Those of `newer`, where these are of `older`.
-    pub(crate) fn after(&self, older: &Answers, newer: &Answers) -> Self {
-        let mut next = self.0.clone();
+    /// Those of `newer`, where these are of `older`, and the number of names that differ.
+    pub(crate) fn after(&self, older: &Answers, newer: &Answers) -> (Self, usize) {
+        let (mut next, mut changes) = (self.0.clone(), 0);
         for (name, _, is) in older.names.differences(&newer.names) {
+            changes += 1;
             match is.is_some_and(|here| has_alias(here)) {
                 true => drop(next.insert(name.clone(), ())),
                 false => drop(next.remove(name)),
             }
         }
-        Self(next)
+        (Self(next), changes)
     }
 
     /// Those at and below a name.

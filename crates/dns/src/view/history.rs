@@ -47,10 +47,11 @@ impl History {
     /// The history once `newer` is served in place of `older`.
     pub(crate) fn after(&self, older: &Arc<Answers>, newer: &Answers) -> Self {
         let mut next = self.clone();
-        next.aliases = Some(match &self.aliases {
+        let (aliases, changes) = match &self.aliases {
             Some(aliases) => aliases.after(older, newer),
-            None => Aliases::of(newer),
-        });
+            None => (Aliases::of(newer), older.names.differences(&newer.names).count()),
+        };
+        next.aliases = Some(aliases);
         let zones: Vec<(DnsName, u32)> = older
             .zones
             .differences(&newer.zones)
@@ -59,7 +60,6 @@ impl History {
         if zones.is_empty() {
             return next;
         }
-        let changes = older.names.differences(&newer.names).take(MAX_CHANGES + 1).count();
         next.changes += changes;
         next.past.push_back(Arc::new(Past { answers: Arc::clone(older), zones, changes }));
         next.forget();

@@ -100,8 +100,9 @@ fn shard_of(hash: u64) -> usize {
 impl Table {
     /// Makes the table of a view from the previous view and its table.
     pub(crate) fn of(before: Option<(&Answers, &Self)>, answers: &Answers) -> Self {
-        let nothing = (Answers::default(), Self::empty());
-        let (before, table) = before.unwrap_or((&nothing.0, &nothing.1));
+        let Some((before, table)) = before else {
+            return Self::of(Some((&Answers::default(), &Self::empty())), answers);
+        };
         // Answers of services do not wait for a thread to start.
         let changes = before.names.differences(&answers.names).take(2 * MANY);
         let of_zones = changes.filter_map(|(_, was, now)| now.or(was));

@@ -281,7 +281,7 @@ fn aliases_are_known_the_same_bit_by_bit_and_at_once() {
     let mut known = Aliases::of(&older);
     for (serial, leading) in (2..).zip(views) {
         let newer = aliased_view(serial, leading, 1);
-        known = known.after(&older, &newer);
+        known = known.after(&older, &newer).0;
         assert_eq!(known, Aliases::of(&newer), "{leading:?}");
         assert_eq!(known.within(&name("example.test")).count(), leading.len());
         older = newer;
