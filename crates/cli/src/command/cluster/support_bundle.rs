@@ -4,6 +4,7 @@
 //! permissions and the same fallback without a quorum. A part that fails does not stop the others.
 
 mod redact;
+mod responses;
 
 use std::io;
 use std::path::PathBuf;
@@ -101,7 +102,7 @@ async fn printed(name: &str, line: &str, options: &Options) -> Part {
         Ok(data) => pretty(&redact::json(data)),
         Err(_) => redact::lines(&stdout),
     };
-    let notes = redact::text(&String::from_utf8_lossy(&output.stderr));
+    let notes = redact::lines(&String::from_utf8_lossy(&output.stderr));
     Part { name: name.into(), content, notes, is_complete: output.status.success() }
 }
 

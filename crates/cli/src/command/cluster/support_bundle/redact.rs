@@ -8,6 +8,7 @@ use holdfast_seal::change_texts;
 use holdfast_types::sealed::Sealed;
 use serde_json::Value;
 
+use super::responses;
 use crate::failure::Failure;
 use crate::manifest::{Manifest, to_json};
 use crate::output::SECRET;
@@ -37,12 +38,18 @@ pub(super) fn manifest(mut manifest: Manifest) -> Result<Value, Failure> {
     to_json(&manifest).map(json).map_err(|error| Failure::error(error.to_string()))
 }
 
-/// Applies [`text`] to every string, and removes request bodies and the values of parameters.
+/// Applies [`text`] to every string, and removes responses, request bodies and the values of parameters.
 pub(super) fn json(value: Value) -> Value {
     match value {
-        Value::String(one) => Value::String(text(&one)),
+        Value::String(one) => Value::String(text(&responses::removed(&one))),
         Value::Array(list) => list.into_iter().map(json).collect(),
-        Value::Object(fields) => fields.into_iter().map(field).collect(),
+        Value::Object(mut fields) => {
+            // Only the failure of a probe and an abstention have both.
+            if fields.contains_key("kind") && fields.contains_key("detail") {
+                fields.insert("detail".to_owned(), Value::from(SECRET));
+            }
+            fields.into_iter().map(field).collect()
+        }
         other => other,
     }
 }
@@ -59,7 +66,7 @@ fn field((key, value): (String, Value)) -> (String, Value) {
     (key, value)
 }
 
-/// Applies [`text`] to a command's output, and removes the spec from each event of an applied resource.
+/// Applies [`text`] to a command's output, and removes responses and the specs of applied resources.
 pub(super) fn lines(output: &str) -> String {
     let mut kept = String::new();
     for line in output.split_inclusive('\n') {
@@ -68,7 +75,11 @@ pub(super) fn lines(output: &str) -> String {
                 kept.push_str(before);
                 kept.push_str(spec.rsplit_once('}').map_or("\n", |(_, after)| after));
             }
-            None => kept.push_str(line),
+            None => {
+                let message = line.trim_end_matches('\n');
+                kept.push_str(&responses::removed(message));
+                kept.push_str(&line[message.len()..]);
+            }
         }
     }
     text(&kept)
@@ -133,6 +144,20 @@ mod tests {
             })
         };
         assert_eq!(json(spec("hunter2")), spec(SECRET));
+    }
+
+    #[test]
+    fn responses_are_removed_from_data_and_from_events() {
+        let data = |detail: &str| {
+            serde_json::json!({
+                "reason": format!("e1 fails check web: assert content: {detail}"),
+                "unjudged": [{ "why": { "kind": "dependency", "detail": detail } }],
+                "findings": [{ "check": "dns", "detail": "no zone is served" }],
+            })
+        };
+        assert_eq!(json(data("got hunter2")), data(SECRET));
+        let events = lines("shop is down (assert content: got hunter2)\nnext\n");
+        assert_eq!(events, "shop is down (assert content: (secret)\nnext\n");
     }
 
     #[test]
