@@ -10,6 +10,7 @@
 
 mod batch;
 mod bindings;
+mod evacuations;
 mod exported;
 mod files;
 mod lints;
@@ -161,6 +162,10 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         bindings::judge(&client, &documents, &mut applied).await;
         lints::judge_matchers(&client, &documents, &mut applied).await;
         lints::judge_journeys(&client, &documents, &mut applied).await;
+        // A dry run drains nothing, and `--strict` must not fail because of an evacuation.
+        if !validate_only {
+            Box::pin(evacuations::warn(&client, &documents, &mut applied)).await;
+        }
     }
     let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
     let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);
@@ -269,6 +274,7 @@ pub(crate) async fn declare_if(
     let documents = std::slice::from_ref(document);
     bindings::judge(client, documents, &mut applied).await;
     lints::judge_matchers(client, documents, &mut applied).await;
+    Box::pin(evacuations::warn(client, documents, &mut applied)).await;
     let trial = if applied[0].changed { Trial::of(client, note).await } else { None };
     session.finish(&report::page(&applied, &[], false, trial.as_ref()))
 }
