@@ -496,4 +496,23 @@ fn a_cutover_moves_traffic_once_the_old_ttl_has_expired() {
     let lowered = json(sandbox, "dns ttl list")["orders"][0].take();
     let [from, to] = ["set_at_ms", "expires_at_ms"].map(|key| lowered[key].as_u64());
     assert!(to > from.map(|from| from + 600_000), "the TTL stays low for a failback");
+
+    ends(sandbox, "failback shop --lower-ttl", 0);
+    let listed = json(sandbox, "dns ttl list")["orders"].take();
+    assert_eq!(listed.as_array().map(Vec::len), Some(1), "{listed}");
+    assert_ne!(listed[0]["id"], lowered["id"]);
+}
+
+#[test]
+fn apply_reports_pools_in_an_evacuated_region() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = sandbox.start();
+    let shop = SERVICE.replace("TTL", "1h").replace("RULES", "");
+    let shop = shop.replace("name: eu,", "name: eu, region: eu,");
+    apply(sandbox, &format!("{ZONE}---{shop}"));
+    beat_once(sandbox, &[("eu-1", EU), ("us-1", US), ("ap-1", AP)]);
+    ends(sandbox, "region evacuate eu --reason flood --wait", 0);
+    let cart = shop.replace("shop", "cart");
+    std::fs::write(sandbox.dir.path().join("cart.yaml"), cart).expect("writable");
+    prints(sandbox, "apply -f cart.yaml", 0, &["pool eu is drained", "region return eu"]);
 }

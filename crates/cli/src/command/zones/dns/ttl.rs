@@ -169,6 +169,10 @@ pub(crate) async fn lower_for_cutover(
         let published_at = published(&client, dns.name.as_str(), order.index).await?;
         let set_at = Timestamp(order.expires_at_ms).before(lasting);
         safe = safe_at(&current(&client, id).await?, set_at, published_at);
+        // An override that is left behind expires by itself, so this must not stop the cutover.
+        if let Err(failure) = Box::pin(clear_superseded(&client, id, order.id)).await {
+            note(&format!("an earlier TTL override may remain: {}", failure.message()));
+        }
         note(&format!(
             "service {id} has TTL {} until {} (override {})",
             humanize::seconds(millis(short)),
@@ -188,6 +192,37 @@ pub(crate) async fn lower_for_cutover(
         return Err(Failure::error(message).next(format!("holdfast events --service {id}")));
     }
     Ok(())
+}
+
+/// Clears the TTL overrides that the one with the id `newest` supersedes.
+async fn clear_superseded(
+    client: &Client,
+    service: &ServiceId,
+    newest: u64,
+) -> Result<(), Failure> {
+    client.begin_again();
+    let all = orders(client, &service.to_string()).await?;
+    let Some(newest) = all.iter().find(|one| one.id == newest) else { return Ok(()) };
+    for (part, old) in all.iter().filter(|old| supersedes(newest, old)).enumerate() {
+        client.begin_again();
+        let message = pb::ClearOverrideRequest {
+            // Part 0 has set the new override.
+            request_id: client.request_id_of_part(part + 1),
+            id: old.id,
+            reason: format!("replaced by override {}", newest.id),
+        };
+        let what = format!("clear override {}", old.id);
+        rpc!(client.call(what), overrides.clear_override(message)).await?;
+    }
+    Ok(())
+}
+
+/// Whether an earlier override of the same user has no effect while the new one lasts, nor after it.
+fn supersedes(new: &pb::Override, old: &pb::Override) -> bool {
+    old.id < new.id
+        && old.actor == new.actor
+        && old.expires_at_ms <= new.expires_at_ms
+        && lowered_to(old) >= lowered_to(new)
 }
 
 /// Reads the TTL that a service has now.
@@ -334,6 +369,22 @@ mod tests {
     fn what_was_short_for_long_is_safe_at_once() {
         let safe = safe_at(&ttl(90 * SECOND), Timestamp(100 * SECOND), Timestamp(102 * SECOND));
         assert_eq!(safe, Timestamp(102 * SECOND));
+    }
+
+    #[test]
+    fn a_cutover_replaces_only_the_same_users_overrides_that_end_sooner() {
+        let lowered = |id: u64, actor: &str, expires_at_ms: u64| pb::Override {
+            id,
+            order: Some(pb::Order { order: Some(pb::order::Order::LowerTtlMs(5000)) }),
+            actor: actor.into(),
+            expires_at_ms,
+            ..pb::Override::default()
+        };
+        let new = lowered(9, "ada", 600);
+        assert!(supersedes(&new, &lowered(7, "ada", 500)));
+        for kept in [lowered(7, "ben", 500), lowered(7, "ada", 700), lowered(9, "ada", 600)] {
+            assert!(!supersedes(&new, &kept), "{kept:?}");
+        }
     }
 
     #[test]
