@@ -21,6 +21,7 @@
 mod configured;
 mod stand_ins;
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::time::Duration;
@@ -82,13 +83,13 @@ pub struct Evidence {
     /// The opinion.
     pub state: ObserverState,
     /// Last failure; present if the opinion is down.
-    pub failure: Option<Failure>,
+    pub failure: Option<Box<Failure>>,
     /// Time of the first probe in the run that led to the opinion, by the observer's clock.
     pub since: Timestamp,
     /// Time at which the opinion entered the log.
     pub recorded_at: Timestamp,
     /// Reason why the observer cannot judge; present if it tried without result.
-    pub abstention: Option<Abstention>,
+    pub abstention: Option<Box<Abstention>>,
 }
 
 /// Longest time by which a verdict is dated back to its first probe.

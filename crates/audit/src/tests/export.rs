@@ -52,11 +52,11 @@ fn rich_events() -> Vec<Event> {
         boot: BootId(u64::MAX),
         sequence: 9,
         state: ObserverState::Down,
-        failure: Some(Failure::new(
+        failure: Some(Box::new(Failure::new(
             Phase::Connect,
             FailureKind::Refused,
             "\u{1} \u{2028} \"quoted\" ü",
-        )),
+        ))),
         since: Timestamp(u64::MAX),
         recorded_at: Timestamp(0),
         abstention: None,

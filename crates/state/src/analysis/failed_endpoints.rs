@@ -93,7 +93,7 @@ pub(super) fn usual_failure(spec: &Service, check: &CheckStatus) -> Option<Strin
     // The detail of a transaction's failure names its step.
     let mut named = spec.checks.iter().filter(|it| it.name == check.check);
     let has_steps = named.any(|it| matches!(it.kind, CheckKind::Transaction(_)));
-    let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure.as_ref());
+    let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure.as_deref());
     let usual = failures().max_by_key(|one| failures().filter(|it| it.kind == one.kind).count());
     Some(match usual? {
         Failure { kind: kind @ (FailureKind::Refused | FailureKind::Reset), .. } if !has_steps => {

@@ -339,3 +339,9 @@ fn a_look_at_the_parent_is_told_and_costs_no_serial() {
         assert_eq!(serials(&view), before);
     }
 }
+
+#[test]
+fn what_the_view_holds_for_each_service_stays_small() {
+    let evidence = size_of::<holdfast_failover::quorum::Evidence>();
+    assert!(evidence <= 80, "{evidence}");
+}

@@ -53,10 +53,10 @@ message!(Evidence => pb::Evidence {
     boot: Raw,
     sequence,
     state: Nested,
-    failure: Option<Nested>,
+    failure: Option<Box<Nested>>,
     since as since_ms: Millis,
     recorded_at as recorded_at_ms: Millis,
-    abstention: Option<Nested>,
+    abstention: Option<Box<Nested>>,
 });
 
 impl Convert for Served {

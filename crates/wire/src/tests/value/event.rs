@@ -13,6 +13,7 @@ prop_compose! {
         abstention in of(abstention().boxed()),
     ) -> Evidence {
         let (agent, boot) = (AgentId(agent), BootId(boot));
+        let (failure, abstention) = (failure.map(Box::new), abstention.map(Box::new));
         Evidence { agent, region, boot, sequence, state, failure, since, recorded_at, abstention }
     }
 }
