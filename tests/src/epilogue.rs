@@ -291,7 +291,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         epoch: Epoch(status.epoch),
         selection: Selection::from_proto(selection)?,
         selected_at: Timestamp(status.selected_at_ms),
-        steps: Vec::new(),
+        steps: Arc::default(),
         decided_at: Timestamp(status.decided_at_ms),
         writer: None,
         authorization: status

@@ -256,8 +256,6 @@ fn by_region<'a>(voices: impl Iterator<Item = ObserverVote<'a>>) -> Vec<RegionTa
             Ok(at) => at,
             Err(at) => {
                 let (region, vote) = (region.clone(), ObserverState::Unknown);
-                // Every published check keeps a tally, and `insert` would make room for four.
-                regions.reserve_exact(1);
                 regions.insert(at, RegionTally { region, observers: 0, up: 0, down: 0, vote });
                 at
             }

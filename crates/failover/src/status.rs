@@ -37,7 +37,7 @@ pub struct CheckStatus {
     /// Verdict under this check, which may be a held one.
     pub verdict: Verdict,
     /// Count of the opinions.
-    pub tally: Tally,
+    pub tally: Arc<Tally>,
     /// Opinions of the observers.
     pub opinions: Vec<Evidence>,
     /// Observers that have signed their opinion of down.
@@ -85,7 +85,7 @@ pub struct ServiceStatus {
     /// Time of the selection's last change.
     pub selected_at: Timestamp,
     /// Explanation of the last decision.
-    pub steps: Vec<Step>,
+    pub steps: Arc<[Step]>,
     /// Time of the last decision.
     pub decided_at: Timestamp,
     /// Writer of an exclusive service, if it has one.
@@ -93,7 +93,7 @@ pub struct ServiceStatus {
     /// Writer of an exclusive service, with its switchover.
     pub writer: Option<Arc<crate::writer::Writer>>,
     /// Move that a brake blocks, if any.
-    pub blocked: Option<Blocked>,
+    pub blocked: Option<Box<Blocked>>,
     /// Times of the automatic moves within the window.
     pub moves: Vec<Timestamp>,
     /// State of each endpoint, ascending by name.
@@ -103,9 +103,9 @@ pub struct ServiceStatus {
     /// Result of the last change that was followed at name servers and resolvers.
     pub convergence: Option<Arc<Convergence>>,
     /// What plans, drills and safety rules keep of the service.
-    pub guidance: Guidance,
+    pub guidance: Arc<Guidance>,
     /// Blind spots of regions, and the routes around them.
-    pub rerouting: Rerouting,
+    pub rerouting: Arc<Rerouting>,
     /// Resolved addresses of the host-name endpoints.
     pub hosts: Hosts,
     /// Leases of the endpoints that are in the spec, but not in the manifest.
@@ -154,7 +154,10 @@ impl ServiceStatus {
             declared.any(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
         };
         let probed = endpoint.checks.iter().filter(is_probed);
-        sights(self.spec.failures_needed(), probed.map(|check| (&check.tally, &check.opinions[..])))
+        sights(
+            self.spec.failures_needed(),
+            probed.map(|check| (&*check.tally, &check.opinions[..])),
+        )
     }
 
     /// Returns the time until which an endpoint is flapping, which may be past.

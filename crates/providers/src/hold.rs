@@ -123,7 +123,7 @@ mod tests {
             epoch: Epoch(1),
             selection: Selection { served: served.collect(), basis, ..Selection::default() },
             selected_at: Timestamp(10),
-            steps: Vec::new(),
+            steps: Arc::default(),
             decided_at: Timestamp(10),
             authorization: None,
             writer: None,

@@ -277,7 +277,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
         check: check.name.clone(),
         fingerprint: fingerprint(endpoint, check) + revision,
         verdict: Verdict::Unknown,
-        tally: Tally {
+        tally: Arc::new(Tally {
             regions: vec![],
             needed: 1,
             voters: Share::default(),
@@ -285,7 +285,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             result: None,
             stale: true,
             partial: false,
-        },
+        }),
         opinions: vec![],
         signed_by: vec![],
         comparison: None,
@@ -311,7 +311,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             epoch: Epoch(0),
             selection: Selection::default(),
             selected_at: Timestamp(0),
-            steps: vec![],
+            steps: Arc::default(),
             decided_at: Timestamp(0),
             blocked: None,
             moves: vec![],

@@ -1,17 +1,20 @@
 //! Publishes the state as a view: copies what changed since the last publication, and shares the
 //! rest.
 
+mod common;
 mod read_name;
 pub(crate) mod service_names;
 mod supposed;
 mod zone_names;
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::ops::Bound;
 use core::time::Duration;
 
+use self::common::{Common, intern};
 use self::service_names::{answers_as, names_of_service};
 pub use self::supposed::dead_aliases;
 use holdfast_failover::answers::{Answers, NameAnswers, ZoneAnswers};
@@ -58,6 +61,7 @@ pub(crate) struct Published {
     /// Negative answers must not outlive positive ones.
     ttls: BTreeMap<DnsName, BTreeMap<Duration, u32>>,
     counted: BTreeMap<ServiceId, (DnsName, Duration)>,
+    common: Common,
 }
 
 /// Changes of names in one publication.
@@ -267,7 +271,7 @@ impl Published {
                 && same_rules
                 && answers_as(status, state)
             {
-                *status = Arc::new(status_of(data, state));
+                *status = Arc::new(status_of(data, state, &mut self.common));
                 continue;
             }
             let mut names =
@@ -289,7 +293,7 @@ impl Published {
             match state {
                 Some(state) => {
                     self.owned.insert(id.clone(), new);
-                    services.insert(id, Arc::new(status_of(data, state)));
+                    services.insert(id, Arc::new(status_of(data, state, &mut self.common)));
                 }
                 None => {
                     services.remove(&id);
@@ -486,7 +490,7 @@ pub(crate) fn each_once(servers: &[NameServer]) -> Vec<NameServer> {
     once
 }
 
-fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
+fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> ServiceStatus {
     let endpoints = state.endpoints.iter().map(|(name, endpoint)| {
         let observers = Observers::of(data, &state.spec, name);
         let checks: Vec<CheckStatus> = endpoint
@@ -497,11 +501,12 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
                 let signed =
                     crate::failover::vote_signatures::signed_among(state_of_check, &opinions);
                 let signed_by = signed.map(|vote| vote.ballot.agent).collect();
+                let tally = observers.tally(&state.spec, state_of_check);
                 CheckStatus {
                     check: check.clone(),
                     fingerprint: state_of_check.fingerprint,
                     verdict: state_of_check.verdict,
-                    tally: observers.tally(&state.spec, state_of_check),
+                    tally: intern(&mut common.tallies, &tally),
                     opinions,
                     signed_by,
                     comparison: state_of_check.comparison.clone(),
@@ -526,6 +531,7 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
             flaps: endpoint.flaps,
         }
     });
+    let endpoints: Vec<EndpointStatus> = endpoints.collect();
     let leased = state.leased.iter().map(|(name, id)| {
         let expired = !data.leases.covers(id, &state.spec.id);
         (name.clone(), EndpointLease { id: id.clone(), expired })
@@ -537,17 +543,17 @@ fn status_of(data: &Snapshot, state: &ServiceState) -> ServiceStatus {
         epoch: state.epoch,
         selection: state.selection.clone(),
         selected_at: state.selected_at,
-        steps: state.steps.clone(),
+        steps: intern(&mut common.steps, &state.steps[..]),
         decided_at: state.decided_at,
         authorization: data.authorizations.get(&state.spec.id).cloned(),
         writer: state.writer.clone(),
-        blocked: state.blocked.clone(),
+        blocked: state.blocked.clone().map(Box::from),
         moves: state.moves.clone(),
-        endpoints: endpoints.collect(),
+        endpoints,
         ttl: state.ttl.clone(),
         convergence: state.convergence.clone(),
-        guidance: state.guidance.clone(),
-        rerouting: state.rerouting.clone(),
+        guidance: intern(&mut common.guidance, &state.guidance),
+        rerouting: intern(&mut common.rerouting, &state.rerouting),
         hosts: state.hosts.clone(),
         leased: leased.collect(),
         allows_cname: state.allows_cname(data),

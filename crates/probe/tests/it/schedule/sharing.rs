@@ -77,7 +77,7 @@ async fn a_drill_reaches_only_its_own_service() {
     for drilled in &services {
         let (stage, mut faulty) = (sharing(&services).await, view(&services));
         let status = faulty.services.get_mut(&drilled.id).expect("declared");
-        Arc::make_mut(status).guidance.probe_fault = Some(ProbeFault {
+        Arc::make_mut(&mut Arc::make_mut(status).guidance).probe_fault = Some(ProbeFault {
             drill: "weekly".parse().expect("valid"),
             endpoints: [a().endpoint].into(),
             since: Timestamp(5000),

@@ -344,4 +344,18 @@ fn a_look_at_the_parent_is_told_and_costs_no_serial() {
 fn what_the_view_holds_for_each_service_stays_small() {
     let evidence = size_of::<holdfast_failover::quorum::Evidence>();
     assert!(evidence <= 80, "{evidence}");
+    assert!(size_of::<CheckStatus>() <= 96, "{}", size_of::<CheckStatus>());
+    assert!(size_of::<ServiceStatus>() <= 368, "{}", size_of::<ServiceStatus>());
+}
+
+#[test]
+fn services_in_the_same_condition_share_the_equal_parts_of_their_status() {
+    let view = group_of(2).view();
+    let statuses: Vec<&Arc<ServiceStatus>> = view.services.values().collect();
+    let (first, second) = (statuses[0], statuses[1]);
+    assert!(Arc::ptr_eq(&first.steps, &second.steps));
+    assert!(Arc::ptr_eq(&first.guidance, &second.guidance));
+    assert!(Arc::ptr_eq(&first.rerouting, &second.rerouting));
+    let tallies = [first, second].map(|status| &status.endpoints[0].checks[0].tally);
+    assert!(Arc::ptr_eq(tallies[0], tallies[1]));
 }

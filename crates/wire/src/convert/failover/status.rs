@@ -252,7 +252,7 @@ pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
         moves_ms: stamps(&status.moves),
         endpoints: status.endpoints.iter().map(|one| endpoint_status(status, one)).collect(),
         rerouting: super::reroute::rerouting(&status.rerouting),
-        blocked: status.blocked.as_ref().map(Convert::to_proto),
+        blocked: status.blocked.as_deref().map(Convert::to_proto),
         ttl: Some(status.ttl.to_proto()),
         hosts: status.hosts.to_proto(),
     }
