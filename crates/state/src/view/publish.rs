@@ -97,15 +97,19 @@ impl Renaming {
         new: Vec<(DnsName, NameAnswers)>,
         differs: impl Fn(&DnsName, &NameAnswers) -> bool,
     ) -> Vec<DnsName> {
-        let names: Vec<DnsName> = new.iter().map(|(name, _)| name.clone()).collect();
         // Most changes keep all names, and equality is much cheaper than the canonical order.
-        let same = old == names;
+        if old.iter().eq(new.iter().map(|(name, _)| name)) {
+            // The old names share their text with the keys of the answers; the new ones are copies.
+            let new = old.iter().cloned().zip(new.into_iter().map(|(_, now)| now));
+            self.new.extend(new.filter(|(name, now)| differs(name, now)));
+            return old;
+        }
+        let names: Vec<DnsName> = new.iter().map(|(name, _)| name.clone()).collect();
         let changes = |(name, now): &(DnsName, NameAnswers)| {
-            let known = same || old.binary_search(name).is_ok();
-            !known || differs(name, now)
+            old.binary_search(name).is_err() || differs(name, now)
         };
         self.new.extend(new.into_iter().filter(changes));
-        self.old.extend(old.into_iter().filter(|name| !same && names.binary_search(name).is_err()));
+        self.old.extend(old.into_iter().filter(|name| names.binary_search(name).is_err()));
         names
     }
 
@@ -265,7 +269,6 @@ impl Published {
         let mut services = self.view.services.clone();
         for id in core::mem::take(&mut self.services) {
             let state = data.services.get(&id).map(|state| &**state);
-            self.count_ttl(data, &id, state);
             let same_rules = self.view.answers.logic_version == data.logic_version;
             if let Some((state, status)) = state.zip(services.get_mut(&id))
                 && same_rules
@@ -274,6 +277,7 @@ impl Published {
                 *status = Arc::new(status_of(data, state, &mut self.common));
                 continue;
             }
+            self.count_ttl(data, &id, state);
             let mut names =
                 state.map(|state| names_of_service(data, &id, state)).unwrap_or_default();
             if let Some(before) = services.get(&id).filter(|before| before.spec.dns.external) {
@@ -436,14 +440,9 @@ impl Published {
 
 /// Returns the zone of a name.
 pub(crate) fn zone_of(data: &Snapshot, name: &DnsName) -> Option<DnsName> {
-    let mut at = Some(name.clone());
-    while let Some(apex) = at {
-        if data.zones.contains_key(&apex) {
-            return Some(apex);
-        }
-        at = apex.parent();
-    }
-    None
+    // In canonical order, the names below an apex directly follow it.
+    let (apex, _) = data.zones.range::<DnsName, _>(..=name).next_back()?;
+    if name.is_within(apex) { Some(apex.clone()) } else { zone_of(data, &name.parent()?) }
 }
 
 /// Returns the names to which a zone itself gives data in these answers, sorted.

@@ -359,3 +359,21 @@ fn services_in_the_same_condition_share_the_equal_parts_of_their_status() {
     let tallies = [first, second].map(|status| &status.endpoints[0].checks[0].tally);
     assert!(Arc::ptr_eq(tallies[0], tallies[1]));
 }
+
+#[test]
+fn a_name_is_in_the_zone_above_it_and_not_in_one_that_sorts_before_it() {
+    let name = |text: &str| DnsName::new(text).expect("a name");
+    let mut state = group_of(0);
+    let other = Zone { name: name("other.test"), records: Vec::new(), ..zone() };
+    apply(&mut state, Command::ApplyZone { zone: other, if_revision: None });
+    for (asked, expected) in [
+        ("example.test", Some("example.test")),
+        ("z.a.example.test", Some("example.test")),
+        ("a.other.test", Some("other.test")),
+        ("a.myexample.test", None),
+        ("z.test", None),
+        ("test", None),
+    ] {
+        assert_eq!(zone_of(state.snapshot(), &name(asked)), expected.map(name), "{asked}");
+    }
+}
