@@ -1,12 +1,12 @@
-//! Splits an observer's changed opinions into batches.
+//! Splits an observer's opinions into reports, each of which becomes one log entry.
 //!
 //! All answers that a report moves wait until its last opinion is decided. So many failures go in
 //! short reports, one after the other, and the first services move while the others are sent.
+//! Other opinions go in short reports too, because a failure waits for the entry before it.
 //!
 //! Each report costs a round trip, so these stay long:
 //!
 //! - All reports over a slow link: a report takes about as long to decide as to replicate.
-//! - Changes without a failure, which are not urgent.
 //! - What is left after [`PATIENCE`], in case the link has become slower.
 //! - Reports under a panic threshold, which counts a whole report before an endpoint leaves.
 //!
@@ -18,10 +18,18 @@ use std::time::Duration;
 use holdfast_failover::observation::{Observation, ObserverState};
 use holdfast_types::AgentId;
 
-/// The fewest opinions of a report that others follow.
-const SHORTEST: usize = 64;
-/// A report has one opinion for each such time of the quickest round trip.
-const TIME_AN_OPINION: Duration = Duration::from_micros(50);
+/// The length of reports that others follow.
+struct Pace {
+    /// The fewest opinions of a report.
+    shortest: usize,
+    /// A report has one opinion for each such time of the quickest round trip.
+    time_an_opinion: Duration,
+}
+
+/// The pace of reports with a failure.
+const URGENT: Pace = Pace { shortest: 64, time_an_opinion: Duration::from_micros(50) };
+/// The pace of other reports, which spend more round trips to keep their entries short.
+const ROUTINE: Pace = Pace { shortest: 128, time_an_opinion: Duration::from_micros(200) };
 /// The time for which news goes in short reports.
 const PATIENCE: Duration = Duration::from_secs(2);
 
@@ -52,10 +60,16 @@ impl BatchSizer {
     pub(super) fn next(&self, news: &[Observation], waited: Duration, may_panic: bool) -> usize {
         let page = &news[..news.len().min(self.longest)];
         let is_urgent = page.iter().any(|one| one.state == ObserverState::Down);
-        let quickest = self.quickest.filter(|_| is_urgent && !may_panic && waited < PATIENCE);
-        let Some((_, quickest)) = quickest else { return page.len() };
-        let fitting = usize::try_from(quickest.as_micros() / TIME_AN_OPINION.as_micros());
-        let least = fitting.unwrap_or(usize::MAX).max(SHORTEST);
+        let quickest = self.quickest.map(|(_, quickest)| quickest);
+        let (pace, quickest) = if is_urgent {
+            (URGENT, quickest)
+        } else {
+            (ROUTINE, quickest.or(Some(Duration::ZERO)))
+        };
+        let quickest = quickest.filter(|_| !may_panic && waited < PATIENCE);
+        let Some(quickest) = quickest else { return page.len() };
+        let fitting = usize::try_from(quickest.as_micros() / pace.time_an_opinion.as_micros());
+        let least = fitting.unwrap_or(usize::MAX).max(pace.shortest);
         let begins_service = |at: &usize| page[*at].target.service != page[at - 1].target.service;
         (least..page.len()).find(begins_service).unwrap_or(page.len())
     }
@@ -122,9 +136,18 @@ mod tests {
     }
 
     #[test]
-    fn reports_are_long_without_a_failure_or_a_round_trip_and_after_a_long_wait() {
+    fn reports_without_a_failure_are_short_unless_the_link_is_slow() {
+        let ups = news(2, ObserverState::Up);
+        let next = |portions: &BatchSizer| portions.next(&ups, NOW, false);
+        assert_eq!([2, 20, 80, 300].map(|millis| next(&after(millis))), [128, 128, 400, 1024]);
+        assert_eq!(next(&BatchSizer::new(1024)), 128, "the first page of a digest");
+        assert_eq!(after(2).next(&ups, PATIENCE, false), 1024);
+        assert_eq!(after(2).next(&[], NOW, false), 0, "an empty digest");
+    }
+
+    #[test]
+    fn reports_of_failures_are_long_without_a_round_trip_and_after_a_long_wait() {
         let downs = news(1, ObserverState::Down);
-        assert_eq!(after(2).next(&news(1, ObserverState::Up), NOW, false), 1024);
         assert_eq!(BatchSizer::new(1024).next(&downs, NOW, false), 1024);
         assert_eq!(after(2).next(&downs, PATIENCE, false), 1024);
     }

@@ -192,6 +192,8 @@ impl Reporter {
                 );
                 metrics::counter!("holdfast_reports_failed_total").increment(1);
                 progress.need_full = true;
+                // The link may have become slower, so its round trip is measured again.
+                progress.portions = BatchSizer::new(PAGE);
                 let pause = progress.pause;
                 progress.pause = (pause * 2).min(LONGEST_PAUSE);
                 pause
@@ -233,7 +235,13 @@ impl Reporter {
         let (begun, mut after) = (Instant::now(), None);
         loop {
             let sent = Instant::now();
-            let (page, last) = self.digest.page(after.as_ref(), PAGE);
+            let (mut page, mut last) = self.digest.page(after.as_ref(), PAGE);
+            // A resting digest repeats known opinions, which cause no decisions.
+            if !may_rest {
+                let length = progress.portions.next(&page, Duration::ZERO, self.may_panic());
+                last &= length == page.len();
+                page.truncate(length);
+            }
             let through = page.last().map(|observation| observation.target.clone());
             let extent = Extent::Page { after: std::mem::replace(&mut after, through), last };
             let reply = self.send_report(leader, extent, page, progress).await?;
@@ -309,12 +317,16 @@ impl Reporter {
     ) -> Result<Option<BulletinReply>, String> {
         let (mut news, taken, mut last) = (news.into_iter(), Instant::now(), None);
         while !news.as_slice().is_empty() {
-            let may_panic = self.group.view().borrow().settings.panic_percent.is_some();
-            let length = progress.portions.next(news.as_slice(), taken.elapsed(), may_panic);
+            let length = progress.portions.next(news.as_slice(), taken.elapsed(), self.may_panic());
             let page = news.by_ref().take(length).collect();
             last = Some(self.send_report(leader, Extent::Changes, page, progress).await?);
         }
         Ok(last)
+    }
+
+    /// Returns `true` if a panic threshold is set.
+    fn may_panic(&self) -> bool {
+        self.group.view().borrow().settings.panic_percent.is_some()
     }
 
     async fn send_report(
