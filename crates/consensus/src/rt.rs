@@ -53,6 +53,18 @@ pub fn at_length<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Drops a large value on another thread, so that the caller does not wait while it is freed.
+///
+/// A current-thread runtime drops it in place, which keeps simulations deterministic.
+pub(crate) fn drop_in_background<T: Send + 'static>(value: T) {
+    match Handle::try_current() {
+        Ok(runtime) if runtime.runtime_flavor() == RuntimeFlavor::MultiThread => {
+            drop(runtime.spawn_blocking(move || drop(value)));
+        }
+        _ => drop(value),
+    }
+}
+
 /// The next 64 bits: of the installed seed, or of the operating system.
 pub(crate) fn draw() -> u64 {
     match SEED.get() {

@@ -319,7 +319,9 @@ impl StateMachine {
                     applied
                 });
                 if machine.state.snapshot().at.0 / MARK_EVERY_MS != before.0 / MARK_EVERY_MS {
-                    machine.marked = Some(Arc::new(machine.state.snapshot().clone()));
+                    let marked = Arc::new(machine.state.snapshot().clone());
+                    // The old mark is the last owner of every service that has changed since.
+                    rt::drop_in_background(machine.marked.replace(marked));
                 }
                 if id.index > machine.inherited {
                     let witnessed = Some((machine.state.snapshot().at, Instant::now()));
