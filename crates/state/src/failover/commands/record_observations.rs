@@ -53,16 +53,26 @@ impl State {
         if spreads_work && !same_boot && last_report.is_some() {
             self.void_reports(report.agent, last_report);
         }
+        // Its other opinions are void already, and a search for them would visit every service.
+        let is_voided = spreads_work && (!same_boot || declines_probes);
+        let replaces = !is_voided && (!same_boot || matches!(report.extent, Extent::Page { .. }));
         let mut said = BTreeSet::new();
         let mut votes = self.take_ballot(work, report).into_iter();
-        for observation in &report.observations {
-            let vote = if observation.state == ObserverState::Down { votes.next() } else { None };
-            if self.record(work, report, observation, vote) {
-                said.insert(parts(&observation.target));
+        for of_service in report.observations.chunk_by(|a, b| a.target.service == b.target.service)
+        {
+            let id = &of_service[0].target.service;
+            if self.drop_void_opinions(id) {
+                work.touch(id, Touch::Observed);
+            }
+            for observation in of_service {
+                let is_down = observation.state == ObserverState::Down;
+                let vote = if is_down { votes.next() } else { None };
+                if self.record(work, report, observation, vote) && replaces {
+                    said.insert(parts(&observation.target));
+                }
             }
         }
-        if spreads_work && (!same_boot || declines_probes) {
-            // Its other opinions are void already, and a search for them would visit every service.
+        if !replaces {
             return Ok(Reply::Done);
         }
         if !same_boot {
@@ -91,9 +101,6 @@ impl State {
         vote: Option<Arc<SignedVote>>,
     ) -> bool {
         let target = &observation.target;
-        if self.drop_void_opinions(&target.service) {
-            work.touch(&target.service, Touch::Observed);
-        }
         let service = self.data.services.get(&target.service);
         let endpoint = service.and_then(|service| service.endpoints.get(&target.endpoint));
         let check = endpoint
