@@ -108,21 +108,38 @@ impl State {
     }
 
     /// Notes the opinions that a service lost with a new declaration.
-    pub(super) fn note_forgotten(&mut self, before: &ServiceState) {
-        let id = &before.spec.id;
-        for (endpoint, check, known) in checks_of(before) {
-            let now = self.data.services.get(id).and_then(|it| it.endpoints.get(endpoint));
-            let mark = now.and_then(|now| now.checks.get(check)).map(|now| now.fingerprint);
-            if mark == Some(known.fingerprint) {
-                continue;
-            }
-            let target =
-                Target { service: id.clone(), endpoint: endpoint.clone(), check: check.clone() };
-            for (observer, state) in opinions_of(known) {
-                self.note_opinion(&target, observer, state, ObserverState::Unknown);
+    pub(super) fn note_forgotten(&mut self, id: &ServiceId, before: Vec<KnownOpinion>) {
+        let service = self.data.services.get(id);
+        for KnownOpinion { key: (endpoint, check, observer), fingerprint, state } in before {
+            let now = service.and_then(|it| it.endpoints.get(&endpoint)?.checks.get(&check));
+            if now.is_none_or(|now| now.fingerprint != fingerprint) {
+                let target = Target { service: id.clone(), endpoint, check };
+                let to = ObserverState::Unknown;
+                self.opinions.push(OpinionChange { target, observer, from: state, to });
             }
         }
     }
+}
+
+/// An opinion or verdict other than unknown, with the fingerprint of its check.
+pub(super) struct KnownOpinion {
+    key: OpinionKey,
+    fingerprint: u64,
+    state: ObserverState,
+}
+
+/// Returns the opinions and verdicts that a service can lose with a new declaration.
+pub(super) fn known_opinions(service: &ServiceState) -> Vec<KnownOpinion> {
+    let mut known = Vec::new();
+    for (endpoint, name, check) in checks_of(service) {
+        let opinions = opinions_of(check).filter(|(_, state)| *state != ObserverState::Unknown);
+        known.extend(opinions.map(|(observer, state)| KnownOpinion {
+            key: (endpoint.clone(), name.clone(), observer),
+            fingerprint: check.fingerprint,
+            state,
+        }));
+    }
+    known
 }
 
 fn checks_of(

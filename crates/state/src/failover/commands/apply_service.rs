@@ -24,6 +24,7 @@ use holdfast_types::stored;
 use holdfast_types::time::Timestamp;
 
 use crate::failover::observers::check_selection;
+use crate::failover::opinion_history::known_opinions;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -123,8 +124,10 @@ impl State {
     /// Stores a service that was checked.
     pub(crate) fn store_service(&mut self, work: &mut ApplyContext<'_>, service: Service) {
         let id = service.id.clone();
-        let former = self.data.services.get(&id).cloned();
-        let old = former.as_ref().map(|state| state.spec.clone());
+        // A reference to the former state that outlived these lines would make the change copy it.
+        let former = self.data.services.get(&id);
+        let known = former.map(|state| known_opinions(state)).unwrap_or_default();
+        let old = former.map(|state| state.spec.clone());
         let same_names = old.as_ref().is_some_and(|old| have_same_names(old, &service));
         if let Some(old) = &old {
             let former = calm_ttl(&old.dns, self.data.settings.ttl_floor);
@@ -177,9 +180,7 @@ impl State {
             state.hosts.0.retain(|name, _| spec.host_names().any(|declared| declared == name));
             state.spec = spec;
         });
-        if let Some(former) = former {
-            self.note_forgotten(&former);
-        }
+        self.note_forgotten(&id, known);
         self.fit_writer(work, &id, old.as_deref());
         self.evacuate_new_pools(work, &id, old.as_deref());
         work.touch(&id, Touch::Declared);
@@ -345,6 +346,18 @@ mod tests {
         let tag = Sealed::MAX_CIPHERTEXT - Sealed::MAX_SECRET;
         let bytes = [byte].repeat(Sealed::NONCE + length + tag);
         alloc::format!("{}{}:{}", Sealed::TEXT, SealingKeyId([7; 8]), BASE64.encode(&bytes))
+    }
+
+    #[test]
+    fn a_new_declaration_changes_the_stored_service_in_place() {
+        let mut state = State::new(GroupId(1));
+        apply(&mut state, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        apply(&mut state, Command::ApplyZone { zone: zone(), if_revision: None });
+        let [first, second] = ["one", "two"].map(|secret| {
+            mark(&mut state, secret);
+            state.data.services.values().next().map(Arc::as_ptr)
+        });
+        assert_eq!(first, second);
     }
 
     #[test]
