@@ -192,22 +192,21 @@ impl State {
             note_blocked(work, id, service.blocked.as_ref(), blocked.as_ref());
             let changed = !selection.same_answer(&service.selection);
             // A clone has no spare capacity, and each service keeps its selection for long.
-            let from = core::mem::replace(&mut service.selection, selection.clone());
+            let from = (selection != service.selection)
+                .then(|| core::mem::replace(&mut service.selection, selection.clone()));
             service.automatic = automatic;
             service.blocked = blocked;
             service.recheck = recheck;
             if pools_only {
-                note_departures(service, &from, at);
+                note_departures(service, from.as_ref(), at);
             }
             service.steps = steps;
             service.decided_at = at;
             service.note_reached();
-            if is_good(service) {
+            if is_good(service) && service.last_good.as_ref() != Some(&service.selection) {
                 service.last_good = Some(service.selection.clone());
             }
-            if !changed {
-                return None;
-            }
+            let from = from.filter(|_| changed)?;
             service.epoch = epoch;
             service.selected_at = at;
             let counts = !pools_only || from.changes_pool(&service.selection);
@@ -259,9 +258,12 @@ pub(super) fn count_move(moves: &mut VecDeque<Timestamp>, at: Timestamp) {
 }
 
 /// Records the departure of endpoints that left the answer because they are down.
-fn note_departures(service: &mut ServiceState, from: &Selection, at: Timestamp) {
+///
+/// `from` is the former selection, if it differs.
+fn note_departures(service: &mut ServiceState, from: Option<&Selection>, at: Timestamp) {
     let ServiceState { spec, automatic, departures, .. } = service;
     departures.retain(|name, _| spec.endpoint(name).is_some());
+    let Some(from) = from else { return };
     let left = |name: &EndpointName| automatic.admission.get(name) == Some(&Admission::Out);
     let stays = |name: &EndpointName| {
         service.selection.served.iter().any(|served| served.endpoint == *name)

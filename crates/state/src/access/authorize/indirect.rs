@@ -130,8 +130,8 @@ impl State {
     ) -> Used<'_> {
         let parent = &service.dns.name;
         let Some(apex) = zone_of(&self.data, parent) else { return Ok(None) };
-        let is_shared = apex == *parent || self.has_wildcard(&apex, parent);
-        if !is_shared || self.is_allowed(actor, &Ask::new(verb, "zone", &apex)) {
+        let is_shared = || apex == *parent || self.has_wildcard(&apex, parent);
+        if self.is_allowed(actor, &Ask::new(verb, "zone", &apex)) || !is_shared() {
             return Ok(None);
         }
         let names = endpoints.iter().filter_map(|one| parent.child(one.as_str()).ok());
