@@ -10,6 +10,7 @@
 //!
 //! Invariant: neither leads to an empty answer, or to an endpoint that is down while one is up.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
@@ -159,12 +160,14 @@ pub struct ProbeFault {
 }
 
 /// What plans, drills and safety rules keep of a service.
+///
+/// Every service has one, and few have a placement or a fault, so these are boxed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Guidance {
     /// Placement in force.
-    pub placement: Option<ServicePlacement>,
+    pub placement: Option<Box<ServicePlacement>>,
     /// Fault in force.
-    pub fault: Option<InjectedFault>,
+    pub fault: Option<Box<InjectedFault>>,
     /// Endpoints that maintenance windows drain; a safety rule takes none of them back.
     pub window_drains: BTreeSet<EndpointName>,
     /// Safety rule that keeps windows from draining more.
@@ -172,7 +175,7 @@ pub struct Guidance {
     /// Time at which an order, a plan or a failover last moved the answer.
     pub shifted_at: Option<Timestamp>,
     /// Fault that the observers have yet to detect. It does not affect the answer.
-    pub probe_fault: Option<ProbeFault>,
+    pub probe_fault: Option<Box<ProbeFault>>,
 }
 
 impl Guidance {

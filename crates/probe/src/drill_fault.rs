@@ -115,7 +115,7 @@ impl FaultTracker {
 
 fn update_targets(status: &ServiceStatus, board: &mut ProbeQueue, ended: &mut Vec<SlotId>) {
     for (_, endpoint) in status.spec.endpoints() {
-        let fault = status.guidance.probe_fault.as_ref();
+        let fault = status.guidance.probe_fault.as_deref();
         let fault = fault.filter(|fault| fault.endpoints.contains(&endpoint.name));
         for check in &status.spec.checks {
             let target = Target {

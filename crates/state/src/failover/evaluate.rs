@@ -2,6 +2,7 @@
 //!
 //! A service's selection changes at most once per entry, so the entry's index can name its epoch.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 
@@ -189,13 +190,13 @@ impl State {
             if !settled {
                 work.emit_as_group(Some(id), Event::DecisionUnsettled);
             }
-            note_blocked(work, id, service.blocked.as_ref(), blocked.as_ref());
+            note_blocked(work, id, service.blocked.as_deref(), blocked.as_ref());
             let changed = !selection.same_answer(&service.selection);
             // A clone has no spare capacity, and each service keeps its selection for long.
             let from = (selection != service.selection)
                 .then(|| core::mem::replace(&mut service.selection, selection.clone()));
             service.automatic = automatic;
-            service.blocked = blocked;
+            service.blocked = blocked.map(Box::new);
             service.recheck = recheck;
             if pools_only {
                 note_departures(service, from.as_ref(), at);

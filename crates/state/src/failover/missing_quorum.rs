@@ -94,7 +94,7 @@ impl Rule<'_> {
         if self.data.logic_version < PARTIAL_ABSTENTIONS {
             return nobody(state, &self.data.agents);
         }
-        let first = state.opinions.values().find_map(|opinion| opinion.abstention.as_ref())?;
+        let first = state.opinions.values().find_map(|opinion| opinion.abstention.as_deref())?;
         (!self.suffices(endpoint, &at_best(state, &self.data.agents))).then_some(first)
     }
 
@@ -110,7 +110,7 @@ fn nobody<'a>(
     agents: &BTreeMap<AgentId, AgentState>,
 ) -> Option<&'a Abstention> {
     let heard = agents.iter().filter(|(_, one)| one.agent.observer && one.agent.heard.is_some());
-    let mut said = heard.map(|(agent, _)| state.opinions.get(agent)?.abstention.as_ref());
+    let mut said = heard.map(|(agent, _)| state.opinions.get(agent)?.abstention.as_deref());
     let first = said.next()??;
     said.all(|why| why.is_some()).then_some(first)
 }

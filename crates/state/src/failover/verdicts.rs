@@ -4,7 +4,6 @@
 //! the endpoint's own report, or its silence, is the verdict, and it is always fresh. The event of
 //! a changed verdict holds the counted opinions, so anybody can count them again.
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -208,10 +207,10 @@ pub(crate) fn evidence_of(
             boot: opinion.boot,
             sequence: opinion.sequence,
             state: opinion.state,
-            failure: opinion.failure.clone().map(Box::from),
+            failure: opinion.failure.clone(),
             since: opinion.since,
             recorded_at: opinion.recorded_at,
-            abstention: opinion.abstention.clone().map(Box::from),
+            abstention: opinion.abstention.clone(),
         })
     };
     // `collect` would round the capacity up to 4, 8 or 16, and the watch feed retains many of these lists.

@@ -35,7 +35,7 @@ impl State {
 
     fn drain_of_new_pools(&self, id: &ServiceId, old: Option<&Service>) -> Option<GuidanceChange> {
         let service = self.data.services.get(id)?;
-        let (spec, own) = (&service.spec, service.guidance.placement.as_ref());
+        let (spec, own) = (&service.spec, service.guidance.placement.as_deref());
         // A writer moves only by a switchover, and another plan keeps its placement.
         if spec.is_exclusive() || own.is_some_and(|placed| placed.plan.as_str() != EVACUATE) {
             return None;
@@ -85,7 +85,7 @@ impl State {
             let is_evacuated = service.spec.pools.iter().any(|pool| {
                 pool.region.as_ref() == Some(region) && service.guidance.evacuates(&pool.name)
             });
-            service.guidance.placement.as_ref().filter(|_| is_evacuated)
+            service.guidance.placement.as_deref().filter(|_| is_evacuated)
         })
     }
 }

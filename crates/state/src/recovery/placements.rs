@@ -7,6 +7,7 @@
 //! Each change makes its service due at once. So it may come after the decisions of its entry: the
 //! next entry decides then, and no entry changes an answer twice.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
@@ -99,7 +100,7 @@ impl State {
 
     /// Returns the placement of a service.
     pub(super) fn placement_of(&self, id: &ServiceId) -> Option<&ServicePlacement> {
-        self.data.services.get(id)?.guidance.placement.as_ref()
+        self.data.services.get(id)?.guidance.placement.as_deref()
     }
 
     /// Injects a fault, or renews its lease. Errors: the reason for refusing it.
@@ -116,7 +117,7 @@ impl State {
             return impossible(format!("drill {} has a fault in service {id}", other.drill));
         }
         if present.is_some_and(|present| present.endpoints == fault.endpoints) {
-            self.change_service(id, |service, _| service.guidance.fault = Some(fault));
+            self.change_service(id, |service, _| service.guidance.fault = Some(Box::new(fault)));
             self.published.mark(id);
             return Ok(());
         }
@@ -363,7 +364,7 @@ impl ServiceState {
                 let has_all = active.is_some() && *active == layout.pool && *basis != Basis::Split;
                 let goes_on = earlier.as_ref().filter(|placed| placed.layout.pool == layout.pool);
                 let had_all = goes_on.map_or(has_all, |placed| placed.had_all);
-                guidance.placement = Some(ServicePlacement {
+                guidance.placement = Some(Box::new(ServicePlacement {
                     plan: plan.clone(),
                     run: *run,
                     layout: layout.clone(),
@@ -371,7 +372,7 @@ impl ServiceState {
                     from: earlier.map_or_else(|| self.automatic.active.clone(), |it| it.from),
                     reached: false,
                     had_all,
-                });
+                }));
             }
             GuidanceChange::Unplaced { back, .. } => {
                 guidance.placement = None;
@@ -379,7 +380,7 @@ impl ServiceState {
                     (self.automatic.active, self.automatic.detour) = (back.clone(), None);
                 }
             }
-            GuidanceChange::FaultInjected(fault) => guidance.fault = Some(fault.clone()),
+            GuidanceChange::FaultInjected(fault) => guidance.fault = Some(Box::new(fault.clone())),
             GuidanceChange::FaultWithdrawn { .. } => guidance.fault = None,
             GuidanceChange::MoveApproved { .. }
             | GuidanceChange::RuleOverridden { .. }

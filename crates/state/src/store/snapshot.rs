@@ -338,7 +338,7 @@ pub struct ServiceState {
     /// Automatic state of the service.
     pub automatic: Automatic,
     /// Move that a brake blocks, if any.
-    pub blocked: Option<Blocked>,
+    pub blocked: Option<Box<Blocked>>,
     /// Times of the automatic moves within the window, oldest first.
     pub moves: Vec<Timestamp>,
     /// Explanation of the last decision.
@@ -411,7 +411,7 @@ pub struct OpinionState {
     /// The opinion.
     pub state: ObserverState,
     /// Last failure; present if the opinion is down.
-    pub failure: Option<Failure>,
+    pub failure: Option<Box<Failure>>,
     /// Time of the first probe in the run that led to the opinion, by the observer's clock.
     pub since: Timestamp,
     /// Latency band of the endpoint ([`holdfast_failover::latency::band`]).
@@ -423,7 +423,7 @@ pub struct OpinionState {
     /// Time at which the opinion entered the log.
     pub recorded_at: Timestamp,
     /// Reason why the observer cannot judge; present if it tried without result.
-    pub abstention: Option<Abstention>,
+    pub abstention: Option<Box<Abstention>>,
     /// Latency in microseconds; absent in opinions from before logic version 12.
     pub latency_us: Option<u32>,
     /// The observer's latest signature of this opinion; only one of down has any.
@@ -503,5 +503,16 @@ impl Snapshot {
             monitoring_stopped: None,
             leases: RegistrationLeases::default(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn rare_parts_take_no_room_in_a_service_or_an_opinion() {
+        let sizes = [size_of::<ServiceState>(), size_of::<Guidance>(), size_of::<OpinionState>()];
+        assert!(sizes[0] <= 768 && sizes[1] <= 96 && sizes[2] <= 88, "{sizes:?}");
     }
 }

@@ -7,7 +7,6 @@ pub(crate) mod service_names;
 mod supposed;
 mod zone_names;
 
-use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -546,7 +545,7 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
         decided_at: state.decided_at,
         authorization: data.authorizations.get(&state.spec.id).cloned(),
         writer: state.writer.clone(),
-        blocked: state.blocked.clone().map(Box::from),
+        blocked: state.blocked.clone(),
         moves: state.moves.clone(),
         endpoints,
         ttl: state.ttl.clone(),

@@ -419,7 +419,7 @@ pub(crate) fn service(state: &ServiceState) -> pb::ServiceState {
         selected_at_ms: state.selected_at.0,
         last_good: state.last_good.as_ref().map(Convert::to_proto),
         automatic: Some(state.automatic.to_proto()),
-        blocked: state.blocked.as_ref().map(Convert::to_proto),
+        blocked: state.blocked.as_deref().map(Convert::to_proto),
         moves_ms: stamps(&state.moves),
         steps: list(&state.steps),
         decided_at_ms: state.decided_at.0,
@@ -455,7 +455,7 @@ fn from_service(
         selected_at: Timestamp(proto.selected_at_ms),
         last_good: optional("last_good", proto.last_good)?,
         automatic: required("automatic", proto.automatic)?,
-        blocked: optional("blocked", proto.blocked)?,
+        blocked: optional("blocked", proto.blocked)?.map(Box::new),
         moves: proto.moves_ms.into_iter().map(Timestamp).collect(),
         steps: from_list("steps", proto.steps)?,
         decided_at: Timestamp(proto.decided_at_ms),
@@ -595,7 +595,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
     pb::OpinionState {
         agent: agent.0,
         state: state.state.to_proto(),
-        failure: state.failure.as_ref().map(Convert::to_proto),
+        failure: state.failure.as_deref().map(Convert::to_proto),
         since_ms: state.since.0,
         band: state.band.into(),
         latency_us: state.latency_us,
@@ -603,7 +603,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
         sequence: state.sequence,
         boot: state.boot.0,
         recorded_at_ms: state.recorded_at.0,
-        abstention: state.abstention.as_ref().map(Convert::to_proto),
+        abstention: state.abstention.as_deref().map(Convert::to_proto),
         vote: state.vote.as_deref().map(SignedVote::to_proto),
         drill_fault_ms: state.drill_fault.map(|since| since.0),
     }
@@ -612,7 +612,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
 fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), DecodeError> {
     let state = OpinionState {
         state: enumerated("state", proto.state)?,
-        failure: optional("failure", proto.failure)?,
+        failure: optional("failure", proto.failure)?.map(Box::new),
         since: Timestamp(proto.since_ms),
         band: narrow("band", proto.band)?,
         latency_us: proto.latency_us,
@@ -620,7 +620,7 @@ fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), Deco
         sequence: proto.sequence,
         boot: BootId(proto.boot),
         recorded_at: Timestamp(proto.recorded_at_ms),
-        abstention: optional("abstention", proto.abstention)?,
+        abstention: optional("abstention", proto.abstention)?.map(Box::new),
         vote: optional::<SignedVote>("vote", proto.vote)?.map(Arc::new),
         drill_fault: proto.drill_fault_ms.map(Timestamp),
     };

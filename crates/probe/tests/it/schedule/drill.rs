@@ -10,13 +10,13 @@ const SINCE: Timestamp = Timestamp(5000);
 fn drilled(services: &[Service], lease: Duration, refuse: bool) -> Arc<View> {
     let mut view = view(services);
     let shop = view.services.get_mut(&a().service).expect("declared");
-    Arc::make_mut(&mut Arc::make_mut(shop).guidance).probe_fault = Some(ProbeFault {
+    Arc::make_mut(&mut Arc::make_mut(shop).guidance).probe_fault = Some(Box::new(ProbeFault {
         drill: "weekly".parse().expect("valid"),
         endpoints: [a().endpoint].into(),
         since: SINCE,
         until: SINCE + lease,
         refuse,
-    });
+    }));
     Arc::new(view)
 }
 

@@ -77,13 +77,14 @@ async fn a_drill_reaches_only_its_own_service() {
     for drilled in &services {
         let (stage, mut faulty) = (sharing(&services).await, view(&services));
         let status = faulty.services.get_mut(&drilled.id).expect("declared");
-        Arc::make_mut(&mut Arc::make_mut(status).guidance).probe_fault = Some(ProbeFault {
-            drill: "weekly".parse().expect("valid"),
-            endpoints: [a().endpoint].into(),
-            since: Timestamp(5000),
-            until: Timestamp(65_000),
-            refuse: true,
-        });
+        Arc::make_mut(&mut Arc::make_mut(status).guidance).probe_fault =
+            Some(Box::new(ProbeFault {
+                drill: "weekly".parse().expect("valid"),
+                endpoints: [a().endpoint].into(),
+                since: Timestamp(5000),
+                until: Timestamp(65_000),
+                refuse: true,
+            }));
         stage.view.send_replace(Arc::new(faulty));
         sleep(3 * SECOND).await;
         let mut detected = stage.digest.full();

@@ -6,6 +6,7 @@
 //! opinion on a declaration that has changed is ignored. A repeated opinion changes nothing but its
 //! signature, so periodic digests cause no decisions.
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -13,6 +14,7 @@ use core::ops::{Bound, RangeBounds};
 
 use holdfast_failover::latency::{band, micros};
 use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::sample::Failure;
 use holdfast_failover::vote_signature::SignedVote;
 use holdfast_types::id::{AgentId, CheckName, EndpointName, ServiceId};
 use holdfast_types::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE};
@@ -116,7 +118,7 @@ impl State {
         let latency_us = keeps_latency.then(|| micros(observation.latency));
         let same_detail = |known: &OpinionState| {
             known.latency_us == latency_us
-                && (!follows_causes || known.failure == observation.failure)
+                && (!follows_causes || known.failure.as_deref() == observation.failure.as_ref())
         };
         if known.is_some_and(|known| says_again(known, report, observation) && same_detail(known)) {
             if let Some(vote) = vote {
@@ -128,14 +130,14 @@ impl State {
         self.note_opinion(target, Some(report.agent), before, observation.state);
         let opinion = OpinionState {
             state: observation.state,
-            failure: observation.failure.clone(),
+            failure: observation.failure.clone().map(Box::new),
             since: observation.since,
             band: band(observation.latency),
             latency_us,
             sequence: report.sequence,
             boot: report.boot,
             recorded_at: self.data.at,
-            abstention: observation.abstention.clone(),
+            abstention: observation.abstention.clone().map(Box::new),
             vote,
             role: observation.role,
             drill_fault: observation.drill_fault,
@@ -254,16 +256,14 @@ fn parts(target: &Target) -> (&ServiceId, &EndpointName, &CheckName) {
 
 /// Returns `true` if an observation repeats the known opinion.
 fn says_again(known: &OpinionState, report: &Report, observation: &Observation) -> bool {
-    let kind = |failure: &Option<holdfast_failover::sample::Failure>| {
-        failure.as_ref().map(|f| (f.phase, f.kind))
-    };
+    let kind = |failure: &Failure| (failure.phase, failure.kind);
     known.boot == report.boot
         && known.state == observation.state
         && known.role == observation.role
         && known.drill_fault == observation.drill_fault
         && known.since == observation.since
         && known.band == band(observation.latency)
-        && kind(&known.failure) == kind(&observation.failure)
+        && known.failure.as_deref().map(kind) == observation.failure.as_ref().map(kind)
         && known.abstention.as_ref().map(|a| a.kind)
             == observation.abstention.as_ref().map(|a| a.kind)
 }

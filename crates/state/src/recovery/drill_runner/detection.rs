@@ -12,6 +12,7 @@
 //! A heartbeat check has no probes. It counts as down once its TTL has passed since the start, as
 //! if the last heartbeat had arrived just then.
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
 
@@ -181,12 +182,14 @@ impl State {
 
     fn probe_fault_of(&self, id: &ServiceId) -> Option<(&ServiceState, &ProbeFault)> {
         let service = &**self.data.services.get(id)?;
-        Some((service, service.guidance.probe_fault.as_ref()?))
+        Some((service, service.guidance.probe_fault.as_deref()?))
     }
 
     fn set_probe_fault(&mut self, id: &ServiceId, fault: Option<ProbeFault>) {
         if fault.is_some() || self.probe_fault_of(id).is_some() {
-            self.change_service(id, |service, _| service.guidance.probe_fault = fault);
+            self.change_service(id, |service, _| {
+                service.guidance.probe_fault = fault.map(Box::new)
+            });
             self.published.mark(id);
         }
     }

@@ -38,12 +38,12 @@ message!(ProbeFault => internal::ProbeFault {
 });
 
 message!(Guidance => internal::Guidance {
-    placement: Option<Nested>,
-    fault: Option<Nested>,
+    placement: Option<Box<Nested>>,
+    fault: Option<Box<Nested>>,
     window_drains: Vec<Text>,
     withheld_by: Option<Text>,
     shifted_at as shifted_at_ms: Option<Millis>,
-    probe_fault: Option<Nested>,
+    probe_fault: Option<Box<Nested>>,
 });
 
 impl Convert for GuidanceChange {

@@ -72,7 +72,13 @@ impl World {
     /// Returns the fault as observers see it.
     fn probe_fault(&mut self, service: &str) -> Option<ProbeFault> {
         let view = self.state.view();
-        view.services.get(&parsed(service)).expect("declared").guidance.probe_fault.clone()
+        view.services
+            .get(&parsed(service))
+            .expect("declared")
+            .guidance
+            .probe_fault
+            .as_deref()
+            .cloned()
     }
 }
 
