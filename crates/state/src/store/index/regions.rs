@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{RegionName, ServiceId};
 use holdfast_types::shared_map::SharedMap;
+use holdfast_types::small_map::SmallMap;
 
 use crate::ServiceState;
 
@@ -40,7 +41,7 @@ struct Presence {
 }
 
 /// What a service has in each region.
-type Counts = BTreeMap<RegionName, Presence>;
+type Counts = SmallMap<RegionName, Presence>;
 
 /// What services have in a region.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -148,9 +149,10 @@ impl RegionIndex {
         service: Option<&ServiceState>,
     ) -> Vec<RegionName> {
         let after = service.map(counts).unwrap_or_default();
-        let before = self.by_service.get(id).cloned().unwrap_or_default();
+        let nowhere = Counts::default();
+        let before = self.by_service.get(id).unwrap_or(&nowhere);
         let mut turned = Vec::new();
-        if before == after {
+        if *before == after {
             return turned;
         }
         let names: BTreeSet<&RegionName> = before.keys().chain(after.keys()).collect();
@@ -176,17 +178,18 @@ impl RegionIndex {
 
 /// Counts the endpoints of a service by region.
 fn counts(service: &ServiceState) -> Counts {
-    let mut counts = Counts::new();
+    let mut counts = Counts::default();
     for (pool, endpoint) in service.spec.endpoints() {
         let Some(region) = &pool.region else { continue };
         let state = service.endpoints.get(&endpoint.name);
         let is_down = state.is_some_and(|state| state.verdict == Verdict::Down);
-        let presence = counts.entry(region.clone()).or_default();
+        let mut presence = counts.get(region).copied().unwrap_or_default();
         if state.is_none_or(|state| !state.never_up) {
             presence.endpoints.all += 1;
             presence.endpoints.down += usize::from(is_down);
         }
         presence.is_evacuated |= service.guidance.evacuates(&pool.name);
+        counts.insert(region.clone(), presence);
     }
     counts
 }
