@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use holdfast_types::time::spelled;
 use holdfast_types::{AgentId, Generation};
 
 use crate::group::LogEnd;
@@ -139,7 +140,7 @@ impl fmt::Display for Attempts {
         for (agent, what) in &self.tried {
             write!(f, "; agent {agent}: {what}")?;
         }
-        write!(f, "; waited {:?}", self.waited)
+        write!(f, "; waited {}", spelled(self.waited))
     }
 }
 

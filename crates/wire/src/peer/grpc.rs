@@ -22,6 +22,7 @@ use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt as _};
 use holdfast_types::AgentId;
+use holdfast_types::time::spelled;
 use tonic::client::Grpc;
 use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
@@ -219,7 +220,7 @@ impl Stream for CallBody {
 pub(super) fn not_sent(failed: WireError) -> WireError {
     match failed {
         WireError::Timeout(waited) => {
-            WireError::NotConnected(format!("no connection within {waited:?}"))
+            WireError::NotConnected(format!("no connection within {}", spelled(waited)))
         }
         WireError::Unreachable(why) | WireError::Broken(why) => WireError::NotConnected(why),
         WireError::NotConnected(_) | WireError::Refused(_) => failed,
