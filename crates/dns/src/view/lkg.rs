@@ -15,7 +15,7 @@
 //! (a copied data directory) is an error that says so, and the agent starts without it.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufRead as _, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
+use std::io::{self, BufReader, BufWriter, Read, Seek as _, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
@@ -140,12 +140,55 @@ pub(crate) struct Saved {
 }
 
 impl Saved {
-    /// Opens the file, if its body is still the one that was written.
+    /// Runs `copy` with a reader at the first name. Errors: the body is not the one that was written.
     ///
-    /// Without this check, the next file would give damaged bytes a valid checksum.
-    fn open(&self, path: &Path) -> Option<File> {
-        let file = File::open(path).ok()?;
-        (prefix_of(&file, &self.layout).ok()? == self.prefix).then_some(file)
+    /// The check covers the very bytes that `copy` has read. Otherwise, the next file could give
+    /// damaged bytes a valid checksum.
+    fn read_names<T>(
+        &self,
+        path: &Path,
+        copy: impl FnOnce(&mut dyn Read) -> io::Result<T>,
+    ) -> io::Result<T> {
+        let file = File::open(path)?;
+        let mut body = BodyReader::open(&file, &self.layout)?;
+        io::copy(&mut body.by_ref().take(self.layout.head), &mut io::sink())?;
+        let copied = copy(&mut body)?;
+        if BodyReader::finish(body)? != self.prefix {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, "its checksum does not match"));
+        }
+        Ok(copied)
+    }
+}
+
+/// Reads the body of a file and computes the prefix that belongs to it.
+struct BodyReader<'a> {
+    body: io::Take<&'a File>,
+    fields: Vec<u8>,
+    hash: Sha256,
+}
+
+impl<'a> BodyReader<'a> {
+    fn open(mut file: &'a File, layout: &Layout) -> io::Result<BufReader<Self>> {
+        file.seek(SeekFrom::Start(PREFIX as u64))?;
+        let fields = fields(layout.versions.of_body, layout.length);
+        let hash = Sha256::new_with_prefix(&fields[MAGIC.len()..]);
+        Ok(BufReader::with_capacity(BUFFER, Self { body: file.take(layout.length), fields, hash }))
+    }
+
+    /// Reads the rest of the body, and returns the prefix.
+    fn finish(mut reader: BufReader<Self>) -> io::Result<Vec<u8>> {
+        io::copy(&mut reader, &mut io::sink())?;
+        let Self { fields: mut prefix, hash, .. } = reader.into_inner();
+        prefix.extend_from_slice(&hash.finalize());
+        Ok(prefix)
+    }
+}
+
+impl Read for BodyReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.body.read(buffer)?;
+        self.hash.update(&buffer[..length]);
+        Ok(length)
     }
 }
 
@@ -162,22 +205,28 @@ pub(crate) fn save_after(
     answers: &Answers,
 ) -> Result<Saved, LkgError> {
     let versions = Versions::of(answers, previous.map(|saved| &saved.layout));
-    let previous = previous
-        .filter(|saved| saved.layout.versions.of_body == versions.of_body)
-        .and_then(|saved| Some((&saved.layout, saved.open(path)?)));
-    let body = |out: &mut dyn Write| -> io::Result<Layout> {
-        let earlier = match &previous {
-            Some((layout, file)) => Some((*layout, read_body_from(file, layout.head)?)),
-            None => None,
-        };
-        lkg_body::write(out, (cluster, answers), &versions, earlier, MAX_BODY)
-    };
+    let previous = previous.filter(|saved| saved.layout.versions.of_body == versions.of_body);
+    let view = (cluster, answers);
     let failed = |action| move |source| LkgError::Io { action, path: path.to_owned(), source };
     let directory = directory_of(path);
     fs::create_dir_all(directory).map_err(failed("make the directory of"))?;
     let beside = beside(path);
     let mut file = open_beside(&beside).map_err(failed("create"))?;
-    let saved = write_over(&mut file, &body).map_err(failed("write"))?;
+    let copied = previous.map(|saved| {
+        write_over(&mut file, &|out| {
+            saved.read_names(path, |names| {
+                lkg_body::write(out, view, &versions, Some((&saved.layout, names)), MAX_BODY)
+            })
+        })
+    });
+    let saved = match copied {
+        Some(Ok(saved)) => saved,
+        // A previous file that is missing, damaged or unreadable must not delay this one.
+        Some(Err(_)) | None => {
+            write_over(&mut file, &|out| lkg_body::write(out, view, &versions, None, MAX_BODY))
+                .map_err(failed("write"))?
+        }
+    };
     // A body that is too long is never used, and must not keep its room on the disk.
     check_length(saved.layout.length).inspect_err(|_| drop(file.set_len(0)))?;
     file.sync_all().map_err(failed("make durable"))?;
@@ -271,35 +320,10 @@ fn write_whole(mut file: &File, body: WriteBody<'_>) -> io::Result<Saved> {
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let layout = body(&mut out)?;
     out.flush()?;
-    let prefix = prefix_of(file, &layout)?;
+    let prefix = BodyReader::finish(BodyReader::open(file, &layout)?)?;
     file.rewind()?;
     file.write_all(&prefix)?;
     Ok(Saved { prefix, layout })
-}
-
-/// Returns a reader at an offset in the body of a file.
-fn read_body_from(mut file: &File, offset: u64) -> io::Result<BufReader<&File>> {
-    file.seek(SeekFrom::Start(PREFIX as u64 + offset))?;
-    Ok(BufReader::with_capacity(BUFFER, file))
-}
-
-/// Computes the prefix for the body that a file has now.
-fn prefix_of(file: &File, layout: &Layout) -> io::Result<Vec<u8>> {
-    let mut prefix = fields(layout.versions.of_body, layout.length);
-    let mut hash = Sha256::new();
-    hash.update(&prefix[MAGIC.len()..]);
-    let mut body = read_body_from(file, 0)?.take(layout.length);
-    loop {
-        let bytes = body.fill_buf()?;
-        if bytes.is_empty() {
-            break;
-        }
-        hash.update(bytes);
-        let read = bytes.len();
-        body.consume(read);
-    }
-    prefix.extend_from_slice(&hash.finalize());
-    Ok(prefix)
 }
 
 /// The prefix without its checksum.
@@ -456,7 +480,7 @@ mod tests {
             let saved = save_after(previous.as_ref(), &path, "prod", answers).expect("saved");
             let expected = encode("prod", answers).expect("encodes");
             assert_eq!(fs::read(&path).expect("written"), expected, "step {step}");
-            assert!(saved.open(&path).is_some(), "step {step}: the next file can copy from it");
+            saved.read_names(&path, |_| Ok(())).expect("the next file can copy from it");
             versions.insert(saved.layout.versions.of_body);
             previous = Some(saved);
         }
@@ -477,6 +501,22 @@ mod tests {
             saved = save_after(Some(&saved), &path, "prod", &answers).expect("saved");
             assert_eq!(fs::read(&path).expect("written"), whole);
         }
+        fs::remove_file(&path).expect("removed");
+        save_after(Some(&saved), &path, "prod", &answers).expect("saved");
+        assert_eq!(fs::read(&path).expect("written"), whole);
+    }
+
+    #[test]
+    fn damage_during_the_copy_is_found() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("answers.lkg");
+        let names: Vec<String> = (0..BUFFER / 50).map(|at| format!("{at:060}.test")).collect();
+        let names: Vec<(&str, u64)> = names.iter().map(|name| (name.as_str(), 1)).collect();
+        let saved = save_after(None, &path, "prod", &view(1, &names)).expect("saved");
+        let mut flipped = fs::read(&path).expect("written");
+        *flipped.last_mut().expect("not empty") ^= 1;
+        let error = saved.read_names(&path, |_| fs::write(&path, &flipped)).expect_err("damaged");
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 
     #[test]

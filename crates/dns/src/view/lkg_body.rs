@@ -9,8 +9,7 @@
 //!
 //! Invariant: the body has the same bytes as the whole view encoded at once.
 
-use std::fs::File;
-use std::io::{self, BufReader, Read as _, Write};
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use holdfast_failover::answers::{Answers, NameAnswers};
@@ -82,7 +81,7 @@ pub(super) fn write(
     out: &mut dyn Write,
     (cluster, answers): (&str, &Answers),
     versions: &Versions,
-    earlier: Option<(&Layout, BufReader<&File>)>,
+    earlier: Option<(&Layout, &mut dyn Read)>,
     limit: u64,
 ) -> io::Result<Layout> {
     let version = versions.of_body;
