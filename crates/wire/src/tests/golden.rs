@@ -7,6 +7,7 @@
 //!
 //! `HOLDFAST_WRITE_RELEASED=RELEASE` writes the files of a new release ([`choose`]). Those of an old one stay as they are.
 
+mod checksum;
 mod choose;
 
 use std::fmt::Write as _;
