@@ -31,7 +31,6 @@ use serde::ser::SerializeMap as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use node::{MOST, Node, child_of, place_of};
-use walk::Step;
 
 /// A sorted map that is cheap to clone, because clones share their common parts.
 pub struct SharedMap<K, V> {
@@ -138,10 +137,7 @@ impl<K: Ord, V> SharedMap<K, V> {
 
     /// Returns the differences to `newer` in the order of the keys; the cost depends only on them.
     pub fn differences<'a>(&'a self, newer: &'a Self) -> Differences<'a, K, V> {
-        Differences {
-            old: Vec::from([Step::Node(&self.root)]),
-            new: Vec::from([Step::Node(&newer.root)]),
-        }
+        Differences::between(&self.root, &newer.root)
     }
 }
 

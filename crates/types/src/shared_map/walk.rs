@@ -62,50 +62,85 @@ impl<'a, K, V> Iterator for Iter<'a, K, V> {
 
 /// Iterator over the differences between two maps.
 pub struct Differences<'a, K, V> {
-    pub(super) old: Vec<Step<'a, K, V>>,
-    pub(super) new: Vec<Step<'a, K, V>>,
+    old: Cursor<'a, K, V>,
+    new: Cursor<'a, K, V>,
 }
 
-/// A part that is still to be compared; the next one is last.
-pub(super) enum Step<'a, K, V> {
-    Node(&'a Child<K, V>),
-    Entry(&'a K, &'a V),
+/// The part of a map that is still to be compared, in the order of the fields.
+struct Cursor<'a, K, V> {
+    entries: &'a [(K, V)],
+    node: Option<&'a Child<K, V>>,
+    /// The remaining children of each open branch; the lowest branch is last.
+    branches: Vec<slice::Iter<'a, (K, Child<K, V>)>>,
 }
 
-/// Replaces the next node by its content.
-fn open<'a, K, V>(steps: &mut Vec<Step<'a, K, V>>) {
-    if let Some(Step::Node(node)) = steps.pop() {
-        match &**node {
-            Node::Leaf(entries) => {
-                steps.extend(entries.iter().rev().map(|(key, value)| Step::Entry(key, value)));
+impl<'a, K, V> Cursor<'a, K, V> {
+    fn new(root: &'a Child<K, V>) -> Self {
+        Self { entries: &[], node: Some(root), branches: Vec::new() }
+    }
+
+    /// Returns the next node, unless entries come before it.
+    fn next_node(&self) -> Option<&'a Child<K, V>> {
+        self.node.filter(|_| self.entries.is_empty())
+    }
+
+    /// Moves past the next node.
+    fn skip_node(&mut self) {
+        self.node = None;
+        while let Some(children) = self.branches.last_mut() {
+            if let Some((_, child)) = children.next() {
+                self.node = Some(child);
+                return;
             }
-            Node::Branch(children) => {
-                steps.extend(children.iter().rev().map(|(_, child)| Step::Node(child)));
-            }
+            self.branches.pop();
         }
+    }
+
+    /// Replaces the next node by its content, unless entries come before it.
+    fn open_node(&mut self) {
+        let Some(node) = self.next_node() else { return };
+        match &**node {
+            Node::Leaf(entries) => self.entries = entries.as_slice(),
+            Node::Branch(children) => self.branches.push(children.iter()),
+        }
+        self.skip_node();
+    }
+
+    /// Takes the next entry of the open leaf.
+    fn take_entry(&mut self) -> Option<&'a (K, V)> {
+        let (first, rest) = self.entries.split_first()?;
+        self.entries = rest;
+        Some(first)
     }
 }
 
-impl<'a, K: Ord, V: PartialEq> Differences<'a, K, V> {
-    /// Skips the next nodes if they are the same, and otherwise opens the higher one.
+impl<'a, K, V> Differences<'a, K, V> {
+    pub(super) fn between(old: &'a Child<K, V>, new: &'a Child<K, V>) -> Self {
+        Self { old: Cursor::new(old), new: Cursor::new(new) }
+    }
+
+    /// Skips shared nodes and opens others, the higher one first, until each map is at an entry or
+    /// at its end.
     fn open_nodes(&mut self) {
-        let (old, new) = match (self.old.last(), self.new.last()) {
-            (Some(Step::Node(old)), Some(Step::Node(new))) => {
-                if Arc::ptr_eq(old, new) {
-                    self.old.pop();
-                    self.new.pop();
-                    return;
+        loop {
+            match (self.old.next_node(), self.new.next_node()) {
+                (None, None) => return,
+                (Some(_), None) => self.old.open_node(),
+                (None, Some(_)) => self.new.open_node(),
+                (Some(old), Some(new)) if Arc::ptr_eq(old, new) => {
+                    self.old.skip_node();
+                    self.new.skip_node();
                 }
-                let order = old.height().cmp(&new.height());
-                (order != Ordering::Less, order != Ordering::Greater)
+                (Some(old), Some(new)) => {
+                    let order = old.height().cmp(&new.height());
+                    if order.is_ge() {
+                        self.old.open_node();
+                    }
+                    if order.is_le() {
+                        self.new.open_node();
+                    }
+                }
             }
-            (old, new) => (matches!(old, Some(Step::Node(_))), matches!(new, Some(Step::Node(_)))),
-        };
-        if old {
-            open(&mut self.old);
-        }
-        if new {
-            open(&mut self.new);
         }
     }
 }
@@ -115,25 +150,21 @@ impl<'a, K: Ord, V: PartialEq> Iterator for Differences<'a, K, V> {
 
     fn next(&mut self) -> Option<Self::Item> {
         loop {
-            let order = match (self.old.last(), self.new.last()) {
+            if self.old.entries.is_empty() || self.new.entries.is_empty() {
+                self.open_nodes();
+            }
+            let order = match (self.old.entries.first(), self.new.entries.first()) {
                 (None, None) => return None,
-                (Some(Step::Node(_)), _) | (_, Some(Step::Node(_))) => {
-                    self.open_nodes();
-                    continue;
-                }
-                (Some(Step::Entry(..)), None) => Ordering::Less,
-                (None, Some(Step::Entry(..))) => Ordering::Greater,
-                (Some(Step::Entry(old, _)), Some(Step::Entry(new, _))) => old.cmp(new),
+                (Some(_), None) => Ordering::Less,
+                (None, Some(_)) => Ordering::Greater,
+                (Some((old, _)), Some((new, _))) => old.cmp(new),
             };
-            let old = if order == Ordering::Greater { None } else { self.old.pop() };
-            let new = if order == Ordering::Less { None } else { self.new.pop() };
-            match (old, new) {
-                (Some(Step::Entry(key, old)), Some(Step::Entry(_, new))) if old != new => {
-                    return Some((key, Some(old), Some(new)));
-                }
-                (Some(Step::Entry(key, old)), None) => return Some((key, Some(old), None)),
-                (None, Some(Step::Entry(key, new))) => return Some((key, None, Some(new))),
-                _ => {}
+            let old = if order.is_le() { self.old.take_entry() } else { None };
+            let new = if order.is_ge() { self.new.take_entry() } else { None };
+            let (key, _) = old.or(new)?;
+            let (old, new) = (old.map(|(_, value)| value), new.map(|(_, value)| value));
+            if old != new {
+                return Some((key, old, new));
             }
         }
     }
