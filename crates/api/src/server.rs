@@ -6,6 +6,7 @@
 pub(crate) mod admission;
 pub(crate) mod bearer;
 pub(crate) mod caller;
+pub(crate) mod client_certificate;
 pub(crate) mod concurrency_limit;
 pub(crate) mod connections;
 pub(crate) mod context;

@@ -13,6 +13,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::server::bearer::TokenSecret;
 use crate::server::caller::Call;
+use crate::server::client_certificate::certificate_of;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
 
@@ -24,7 +25,7 @@ pub(super) async fn create(
     context: &Context,
     request: Request<pb::CreateApiTokenRequest>,
 ) -> Result<Response<pb::CreateApiTokenResponse>, Status> {
-    let certificate = request.peer_certs().and_then(|chain| CertificateFacts::of(chain.first()?));
+    let certificate = certificate_of(&request);
     let call = Call::of(request)?;
     let certificate = certificate.filter(|_| !call.caller.has_token());
     let secret = TokenSecret::generate();

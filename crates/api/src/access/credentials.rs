@@ -15,6 +15,7 @@ use tonic::{Code, Request, Response, Status};
 
 use super::{api_tokens, renewal};
 use crate::server::caller::Call;
+use crate::server::client_certificate::certificate_of;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
 
@@ -44,7 +45,7 @@ impl CredentialService for Handler {
         &self,
         request: Request<pb::RevokeCertificatesRequest>,
     ) -> Result<Response<pb::RevokeCertificatesResponse>, Status> {
-        let own = request.peer_certs().and_then(|chain| CertificateFacts::of(chain.first()?));
+        let own = certificate_of(&request);
         let call = Call::of(request)?;
         let command = revocation(&call.body, own.as_ref());
         let done = self.0.change(&call, &call.body.request_id, command).await?;
@@ -127,7 +128,7 @@ impl CredentialService for Handler {
         &self,
         request: Request<pb::RenewCertificateRequest>,
     ) -> Result<Response<pb::RenewCertificateResponse>, Status> {
-        let shown = request.peer_certs().and_then(|chain| CertificateFacts::of(chain.first()?));
+        let shown = certificate_of(&request);
         let call = Call::of(request)?;
         let shown = shown.filter(|_| !call.caller.has_token());
         let certificate = renewal::renew(&self.0, shown, call.within).await?;

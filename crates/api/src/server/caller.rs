@@ -32,6 +32,7 @@ use tonic::{Code, Request, Status};
 use crate::access::emergency::EmergencyReceipt;
 use crate::audit::attester::Attester;
 use crate::server::bearer::{AUTHORIZATION, BearerAuth, INVALID_TOKEN};
+use crate::server::client_certificate::ClientCertificate;
 use crate::server::connections::Origin;
 use crate::server::rate_limit::Limiter;
 use crate::server::refusal::Refusal;
@@ -68,13 +69,11 @@ impl Caller {
     pub(crate) fn new(actor: Actor) -> Self {
         let (kind, name) = (actor.kind, actor.name.clone());
         let client = Identity { kind, name, groups: Vec::new(), cluster: None }.to_string();
-        Self {
-            actor,
-            client: client.as_str().into(),
-            scope: None,
-            expires_at: None,
-            groups_note: None,
-        }
+        Self::with_client(actor, client.as_str().into())
+    }
+
+    fn with_client(actor: Actor, client: Client) -> Self {
+        Self { actor, client, scope: None, expires_at: None, groups_note: None }
     }
 
     /// Adds the groups of the ID token to the problem of a user whom no binding names.
@@ -168,7 +167,7 @@ pub(crate) struct CallerAdmission {
 
 impl Interceptor for CallerAdmission {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
-        let origin = request.extensions_mut().remove::<Origin>();
+        let origin = request.extensions().get::<Origin>().cloned();
         let origin = origin.expect("the server gives each request its origin");
         let identified =
             self.identify(&mut request, &origin).map_err(|it| recorded(&self.attester, it));
@@ -202,24 +201,21 @@ impl CallerAdmission {
         request: &mut Request<()>,
         origin: &Origin,
     ) -> Result<Option<Caller>, Refusal> {
-        match origin {
-            Origin::Plain(info) => drop(request.extensions_mut().insert(info.clone())),
-            Origin::Certified(info) => drop(request.extensions_mut().insert(info.clone())),
-            Origin::InProcess | Origin::Uncertified(_) => {}
+        if let Origin::Certified(certificate) = origin {
+            self.check_revocation(certificate)?;
         }
-        self.check_revocation(request)?;
         // Removed, so that it is not forwarded to another region.
         if let Some(header) = request.metadata_mut().remove(AUTHORIZATION) {
             let caller = self.auth.caller(header.as_encoded_bytes())?;
             return self.passed_on(request, caller).map(Some);
         }
         match (origin, &self.cluster) {
-            (Origin::Certified(_), Some(cluster)) => {
-                let caller = certified(request, cluster, self.common_names)?;
+            (Origin::Certified(certificate), Some(cluster)) => {
+                let caller = certificate.caller(cluster, self.common_names)?;
                 self.check_member(&caller.actor)?;
                 self.passed_on(request, caller).map(Some)
             }
-            (Origin::Plain(_), _) => self_named(request).map(Some),
+            (Origin::Plain(client), _) => self_named(request, client).map(Some),
             (Origin::InProcess, _) => {
                 // Removed, or routing would take the request for one that was forwarded already.
                 let named = request.metadata_mut().remove_bin(CALLER_METADATA);
@@ -234,9 +230,11 @@ impl CallerAdmission {
     }
 
     /// Errors: the certificate is revoked.
-    fn check_revocation(&self, request: &Request<()>) -> Result<(), Refusal> {
-        let revoked = || self.tls.as_ref()?.revoked(request.peer_certs()?.first()?);
-        let Some(facts) = revoked() else { return Ok(()) };
+    fn check_revocation(&self, certificate: &ClientCertificate) -> Result<(), Refusal> {
+        let (Some(tls), Some(facts)) = (&self.tls, &certificate.facts) else { return Ok(()) };
+        if !tls.has_revoked(&facts.serial) {
+            return Ok(());
+        }
         Err(Refusal::new(
             Code::Unauthenticated,
             "CERTIFICATE_REVOKED",
@@ -306,36 +304,7 @@ fn named_actor(value: &BinaryMetadataValue) -> Result<Actor, Refusal> {
     actor.ok_or_else(|| Refusal::field(CALLER_METADATA, "it names no caller"))
 }
 
-fn certified(request: &Request<()>, cluster: &str, common_names: bool) -> Result<Caller, Refusal> {
-    let unknown = |why: String| {
-        Refusal::new(
-            Code::Unauthenticated,
-            "NO_IDENTITY",
-            why,
-            "use a certificate of this cluster, from `holdfast ca issue`",
-        )
-    };
-    let certificates = request.peer_certs();
-    let leaf = certificates
-        .as_deref()
-        .and_then(|chain| chain.first())
-        .ok_or_else(|| unknown("the connection presents no certificate".to_owned()))?;
-    let identity = Identity::of(leaf).map_err(|e| unknown(e.to_string()))?;
-    match &identity.cluster {
-        Some(other) if other != cluster => Err(unknown(format!(
-            "the certificate of {} is of cluster {other}, this is {cluster}",
-            identity.name
-        ))),
-        None if !common_names => Err(unknown(format!(
-            "the certificate has no URI spiffe://{cluster}/user/NAME, only the common name {}, which counts where the agent's \
-             configuration says tls.common_names = true",
-            identity.name
-        ))),
-        _ => Ok(Caller::new(identity.actor())),
-    }
-}
-
-fn self_named(request: &Request<()>) -> Result<Caller, Refusal> {
+fn self_named(request: &Request<()>, client: &Client) -> Result<Caller, Refusal> {
     let name = match request.metadata().get(ACTOR_METADATA) {
         None => ANONYMOUS,
         Some(value) => value
@@ -344,9 +313,7 @@ fn self_named(request: &Request<()>) -> Result<Caller, Refusal> {
             .filter(|name| !name.is_empty() && name.len() <= MAX_ACTOR)
             .ok_or_else(|| Refusal::field(ACTOR_METADATA, "it must be 1 to 64 ASCII characters"))?,
     };
-    let from = request.remote_addr().map(|from| from.ip().to_canonical().to_string());
-    let client = from.as_deref().unwrap_or("this machine").into();
-    Ok(Caller { client, ..Caller::new(Actor::new(ActorKind::Person, name)) })
+    Ok(Caller::with_client(Actor::new(ActorKind::Person, name), client.clone()))
 }
 
 /// How long the request may take: nearly as long as the client waits.

@@ -17,10 +17,12 @@ use holdfast_wire::listener::{Connection, host_of};
 use holdfast_wire::shares::{ClientShare, ClientShares};
 use holdfast_wire::tls::{Secured, ServerTls};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf};
-use tonic::transport::server::{Connected, TcpConnectInfo, TlsConnectInfo};
+use tonic::transport::server::Connected;
 
 use crate::http::connection_deadline::{ConnectionDeadline, DeadlineStream};
 use crate::http::listener::Wire;
+use crate::server::caller::Client;
+use crate::server::client_certificate::ClientCertificate;
 
 /// Connections without a certificate that have no authenticated request yet: in all, and of one host.
 pub(crate) const UNAUTHENTICATED: (usize, usize) = (512, 64);
@@ -32,10 +34,10 @@ const MOST_FAILURES: u32 = 16;
 pub(crate) enum Origin {
     /// Through [`LocalApi`](crate::LocalApi).
     InProcess,
-    /// In clear text.
-    Plain(TcpConnectInfo),
+    /// In clear text, from this host.
+    Plain(Client),
     /// Over TLS, with a client certificate.
-    Certified(TlsConnectInfo<TcpConnectInfo>),
+    Certified(Arc<ClientCertificate>),
     /// Over TLS, without one.
     Uncertified(Arc<Uncertified>),
 }
@@ -83,14 +85,18 @@ impl ApiConnection {
     }
 
     fn plain(connection: Connection) -> Self {
-        Self { origin: Origin::Plain(connection.connect_info()), wire: Box::new(connection) }
+        let from = connection.connect_info().remote_addr();
+        let host = from.map(|from| from.ip().to_canonical().to_string());
+        let client = Client::from(host.as_deref().unwrap_or("this machine"));
+        Self { wire: Box::new(connection), origin: Origin::Plain(client) }
     }
 
     /// Returns `None` if there is no room for another unauthenticated connection.
     fn secured(connection: Secured<Connection>, room: &Arc<ClientShares<IpAddr>>) -> Option<Self> {
         let info = connection.connect_info();
-        if info.peer_certs().is_some() {
-            return Some(Self { wire: Box::new(connection), origin: Origin::Certified(info) });
+        if let Some(certificate) = ClientCertificate::of(&info) {
+            let origin = Origin::Certified(Arc::new(certificate));
+            return Some(Self { wire: Box::new(connection), origin });
         }
         let share = room.take(host_of(info.get_ref().remote_addr()?.ip()), 1).ok()?;
         let stream = DeadlineStream::new(Box::new(connection));

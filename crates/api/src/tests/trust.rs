@@ -5,7 +5,7 @@ use std::sync::Arc;
 use holdfast_wire::ca::{Authority, CertificateRole, MAX_VALIDITY_DAYS, Subject};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
-use holdfast_wire::tls::TlsMaterial;
+use holdfast_wire::tls::{LiveTls, TlsMaterial};
 use tokio::net::TcpListener;
 use tonic::{Code, Request};
 use tonic_types::StatusExt as _;
@@ -92,6 +92,22 @@ async fn an_agent_that_is_no_member_any_more_is_refused_every_call() {
     let read =
         RegistryServiceClient::new(joining).list_zones(pb::ListZonesRequest::default()).await;
     read.expect("it may ask to be let in");
+}
+
+#[tokio::test]
+async fn a_revocation_applies_to_the_next_request_of_an_open_connection() {
+    let authority = authority("demo");
+    let live = LiveTls::new(material(&authority, CertificateRole::Agent, "eu-1"));
+    let config = ApiConfig { tls: Some(live.server()), ..ApiConfig::default() };
+    let node = Node::start_with(config).await;
+    let ann = material(&authority, CertificateRole::User, "ann");
+    let channel = node.tls_channel(ann.client(None)).await.expect("the chain verifies");
+    let mut client = RegistryServiceClient::new(channel);
+    client.list_zones(pb::ListZonesRequest::default()).await.expect("it is not revoked yet");
+
+    live.revoke([ann.certificate().serial.clone()].into());
+    let status = client.list_zones(pb::ListZonesRequest::default()).await.expect_err("revoked");
+    check(&status, Code::Unauthenticated, "CERTIFICATE_REVOKED", "of user ann is revoked");
 }
 
 #[tokio::test]

@@ -25,7 +25,7 @@ use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::material::HANDSHAKE_TIMEOUT;
 use super::trust::{Secured, Seen, Trust, Unrevoked};
-use super::{CertificateFacts, JoinDesk, TlsMaterial, join};
+use super::{JoinDesk, TlsMaterial, join};
 use crate::pb::v1::SeenClient;
 
 /// The pause after an accept that failed, as for want of descriptors: what waits keeps the listener readable.
@@ -203,13 +203,6 @@ impl ServerTls {
     /// Whether the certificate with this serial is revoked.
     pub fn has_revoked(&self, serial: &str) -> bool {
         matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.contains(serial))
-    }
-
-    /// What a certificate in DER says of itself, if it is revoked.
-    pub fn revoked(&self, certificate: &[u8]) -> Option<CertificateFacts> {
-        let Source::Live(trust, _) = &self.source else { return None };
-        let revoked = Some(trust.borrow().revoked.clone()).filter(|all| !all.is_empty())?;
-        CertificateFacts::of(certificate).filter(|facts| revoked.contains(&facts.serial))
     }
 
     /// The connections that come in and complete a handshake, in the order in which they do. Each shows what is in use
