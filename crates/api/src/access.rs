@@ -31,6 +31,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::Either;
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::{Ask, ReadScope, Rights, is_use_news};
 use holdfast_state::audit::spool::Deed;
@@ -50,6 +51,7 @@ use self::emergency::EmergencyReceipt;
 use crate::consensus::Consensus;
 use crate::failover::offline_backend::OfflineDesk;
 use crate::regions::rbac_sync::RbacSync;
+use crate::server::LayerFuture;
 use crate::server::caller::Caller;
 use crate::server::refusal::Refusal;
 
@@ -433,10 +435,10 @@ where
         }
         let receipt = EmergencyReceipt::default();
         request.extensions_mut().insert(receipt.clone());
-        let responding: Self::Future = if self.access.heir.is_some()
+        let responding: LayerFuture<S::Future, S::Error> = if self.access.heir.is_some()
             && inherited::needs_heritage(need, request.uri().path())
         {
-            Box::pin(self.clone().after_heritage(need, request))
+            Either::Right(Box::pin(self.clone().after_heritage(need, request)))
         } else {
             self.checked(need, request)
         };
@@ -457,15 +459,15 @@ where
         &mut self,
         need: Need,
         mut request: Request<Body>,
-    ) -> BoxFuture<Response<Body>, S::Error> {
+    ) -> LayerFuture<S::Future, S::Error> {
         if let Some(caller) = request.extensions().get::<Caller>()
             && let Err(refusal) = self.access.check_identity(caller, need, request.uri().path())
         {
-            return Box::pin(async { Ok(Status::from(refusal).into_http()) });
+            return Either::Right(Box::pin(async { Ok(Status::from(refusal).into_http()) }));
         }
-        let Some(ask) = need.ask() else { return Box::pin(self.inner.call(request)) };
+        let Some(ask) = need.ask() else { return Either::Left(self.inner.call(request)) };
         let Some(caller) = request.extensions_mut().get_mut::<Caller>() else {
-            return Box::pin(self.inner.call(request));
+            return Either::Left(self.inner.call(request));
         };
         let (actor, access) = (caller.actor.clone(), Arc::clone(&self.access));
         let rights = access.rights_of(&actor);
@@ -477,17 +479,19 @@ where
             if rights.check_bound(&actor).is_err() {
                 refusal = refusal.map_message(|problem| caller.with_groups_note(problem));
             }
-            return Box::pin(async move {
+            return Either::Right(Box::pin(async move {
                 access.record_denial(actor, ask, need, request).await;
                 Ok(Status::from(refusal).into_http())
-            });
+            }));
         }
-        let reads = matches!(ask.verb, Verb::Read | Verb::Audit);
         let response = self.inner.call(request);
-        Box::pin(async move {
+        if !matches!(ask.verb, Verb::Read | Verb::Audit) {
+            return Either::Left(response);
+        }
+        Either::Right(Box::pin(async move {
             let response = response.await?;
             let reader = Reader { actor, ask, scope };
-            Ok(if reads { response.map(|body| access.watch(body, reader)) } else { response })
-        })
+            Ok(response.map(|body| access.watch(body, reader)))
+        }))
     }
 }

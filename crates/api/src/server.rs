@@ -28,11 +28,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
-use futures_util::future::{join, try_join};
+use futures_util::future::{Either, join, try_join};
 use holdfast_wire::listener::{ConnectionLimits, LimitedListener, Port};
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
+use tonic::body::Body;
+use tonic::codegen::BoxFuture;
+use tonic::codegen::http::Response;
 use tonic::service::InterceptorLayer;
 use tonic::transport::Server;
 use tower::ServiceBuilder;
@@ -67,6 +70,9 @@ const RATE: (u32, u32) = (5_000, 10_000);
 /// Connections at once.
 const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { total: 4096, local: 64, per_address: 1024 };
+
+/// The future of a layer: the inner service's own `F` if the layer leaves the response unchanged.
+pub(crate) type LayerFuture<F, E> = Either<F, BoxFuture<Response<Body>, E>>;
 
 /// How the API is served.
 #[derive(Debug, Clone)]

@@ -18,6 +18,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::Either;
 use holdfast_state::View;
 use holdfast_state::regions::registry::{GLOBAL_NAME, RegionGroup};
 use holdfast_types::{GroupId, RegionName};
@@ -27,8 +28,8 @@ use holdfast_wire::pb::metadata::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
+use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response};
-use tonic::codegen::{BoxFuture, Service};
 use tonic::{Code, Status};
 use tower::{Layer, ServiceExt as _};
 
@@ -36,6 +37,7 @@ use self::connections::Lines;
 use crate::consensus::{Consensus, freshen};
 use crate::node::NodeFacts;
 use crate::regions::region_router::RegionRouter;
+use crate::server::LayerFuture;
 use crate::server::admission::IntakeLayer;
 use crate::server::caller::{CALLER_METADATA, patience_in};
 use crate::server::context::Context;
@@ -187,7 +189,7 @@ where
 {
     type Response = Response<Body>;
     type Error = S::Error;
-    type Future = BoxFuture<Response<Body>, S::Error>;
+    type Future = LayerFuture<S::Future, S::Error>;
 
     fn poll_ready(&mut self, context: &mut std::task::Context<'_>) -> Poll<Result<(), S::Error>> {
         self.global.poll_ready(context)
@@ -198,10 +200,15 @@ where
         let leeway = self.router.global.leeway();
         if is_alone && !request.headers().contains_key(GROUP_METADATA) {
             let answering = self.global.call(request);
-            return Box::pin(async move { Ok(with_leeway(answering.await?, leeway)) });
+            if leeway.is_zero() {
+                return Either::Left(answering);
+            }
+            return Either::Right(Box::pin(
+                async move { Ok(with_leeway(answering.await?, leeway)) },
+            ));
         }
         let (router, global) = (Arc::clone(&self.router), self.global.clone());
-        Box::pin(async move {
+        Either::Right(Box::pin(async move {
             let due = Due(Instant::now() + patience_in(request.headers()));
             let headers = request.headers().clone();
             let chosen = router.choose(&headers, due).await;
@@ -216,6 +223,6 @@ where
                 response.headers_mut().insert(GROUPS_METADATA, all);
             }
             Ok(with_leeway(response, leeway))
-        })
+        }))
     }
 }

@@ -3,17 +3,19 @@
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use futures_util::future::Either;
 use futures_util::stream::unfold;
 use http_body::{Body as _, Frame};
 use http_body_util::{BodyExt as _, StreamBody};
 use tokio::time::timeout;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::codegen::Service;
 use tonic::codegen::http::{HeaderMap, Request, Response};
-use tonic::codegen::{BoxFuture, Service};
 use tower::Layer;
 
 use crate::http::connection_deadline::ConnectionDeadline;
+use crate::server::LayerFuture;
 use crate::server::bearer::BearerAuth;
 use crate::server::caller::Caller;
 use crate::server::concurrency_limit::Kind;
@@ -47,7 +49,7 @@ where
 {
     type Response = Response<Body>;
     type Error = S::Error;
-    type Future = BoxFuture<Response<Body>, S::Error>;
+    type Future = LayerFuture<S::Future, S::Error>;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
         self.inner.poll_ready(context)
@@ -55,11 +57,11 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let caller = request.extensions().get::<Caller>().filter(|caller| caller.has_token());
-        let Some(caller) = caller.cloned() else { return Box::pin(self.inner.call(request)) };
+        let Some(caller) = caller.cloned() else { return Either::Left(self.inner.call(request)) };
         let deadline = request.extensions().get::<ConnectionDeadline>().cloned();
         let is_stream = Kind::of(request.uri().path()) != Kind::Request;
         let (auth, responding) = (self.auth.clone(), self.inner.call(request));
-        Box::pin(async move {
+        Either::Right(Box::pin(async move {
             let response = match &deadline {
                 Some(deadline) => deadline.prolong_during(responding).await?,
                 None => responding.await?,
@@ -68,7 +70,7 @@ where
                 return Ok(response);
             }
             Ok(response.map(|body| WatchedStream { body, auth, caller, deadline }.into_body()))
-        })
+        }))
     }
 }
 
