@@ -7,7 +7,7 @@
 //! Each report costs a round trip, so these stay long:
 //!
 //! - All reports over a slow link: a report takes about as long to decide as to replicate.
-//! - What is left after [`PATIENCE`], in case the link has become slower.
+//! - What is left after [`PATIENCE`], unless the link is fast.
 //! - Reports under a panic threshold, which counts a whole report before an endpoint leaves.
 //!
 //! Invariant: only the limit of a message divides a service. So a short report causes no answer
@@ -30,8 +30,12 @@ struct Pace {
 const URGENT: Pace = Pace { shortest: 64, time_an_opinion: Duration::from_micros(50) };
 /// The pace of other reports, which spend more round trips to keep their entries short.
 const ROUTINE: Pace = Pace { shortest: 128, time_an_opinion: Duration::from_micros(200) };
-/// The time for which news goes in short reports.
+/// The time for which news or a digest goes in short reports.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// The length of reports after [`PATIENCE`] over a fast link.
+const LATE_LENGTH: usize = 256;
+/// The longest quickest round trip of a fast link.
+const FAST_LINK: Duration = Duration::from_millis(12);
 
 /// Chooses the length of reports.
 #[derive(Debug)]
@@ -66,10 +70,15 @@ impl BatchSizer {
         } else {
             (ROUTINE, quickest.or(Some(Duration::ZERO)))
         };
-        let quickest = quickest.filter(|_| !may_panic && waited < PATIENCE);
-        let Some(quickest) = quickest else { return page.len() };
-        let fitting = usize::try_from(quickest.as_micros() / pace.time_an_opinion.as_micros());
-        let least = fitting.unwrap_or(usize::MAX).max(pace.shortest);
+        let Some(quickest) = quickest.filter(|_| !may_panic) else { return page.len() };
+        let least = if waited < PATIENCE {
+            let fitting = usize::try_from(quickest.as_micros() / pace.time_an_opinion.as_micros());
+            fitting.unwrap_or(usize::MAX).max(pace.shortest)
+        } else if quickest <= FAST_LINK {
+            LATE_LENGTH
+        } else {
+            page.len()
+        };
         let begins_service = |at: &usize| page[*at].target.service != page[at - 1].target.service;
         (least..page.len()).find(begins_service).unwrap_or(page.len())
     }
@@ -141,14 +150,20 @@ mod tests {
         let next = |portions: &BatchSizer| portions.next(&ups, NOW, false);
         assert_eq!([2, 20, 80, 300].map(|millis| next(&after(millis))), [128, 128, 400, 1024]);
         assert_eq!(next(&BatchSizer::new(1024)), 128, "the first page of a digest");
-        assert_eq!(after(2).next(&ups, PATIENCE, false), 1024);
         assert_eq!(after(2).next(&[], NOW, false), 0, "an empty digest");
     }
 
     #[test]
-    fn reports_of_failures_are_long_without_a_round_trip_and_after_a_long_wait() {
+    fn reports_of_failures_are_long_without_a_round_trip() {
         let downs = news(1, ObserverState::Down);
         assert_eq!(BatchSizer::new(1024).next(&downs, NOW, false), 1024);
-        assert_eq!(after(2).next(&downs, PATIENCE, false), 1024);
+    }
+
+    #[test]
+    fn after_a_long_wait_only_a_fast_link_divides_reports() {
+        for state in [ObserverState::Down, ObserverState::Up] {
+            let next = |millis| after(millis).next(&news(2, state), PATIENCE, false);
+            assert_eq!([2, 12, 13].map(next), [256, 256, 1024]);
+        }
     }
 }

@@ -238,7 +238,7 @@ impl Reporter {
             let (mut page, mut last) = self.digest.page(after.as_ref(), PAGE);
             // A resting digest repeats known opinions, which cause no decisions.
             if !may_rest {
-                let length = progress.portions.next(&page, Duration::ZERO, self.may_panic());
+                let length = progress.portions.next(&page, begun.elapsed(), self.may_panic());
                 last &= length == page.len();
                 page.truncate(length);
             }
