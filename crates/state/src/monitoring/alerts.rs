@@ -269,20 +269,25 @@ impl Monitor<'_> {
 
     /// Makes room for an alert. Returns `false` if all others are heavier.
     ///
-    /// The alert about dropped alerts always has room.
+    /// The alert about dropped alerts always has room. `RegionDown` begins after the alerts that it
+    /// explains and is no more severe, so it displaces one of its own severity, and is never dropped.
     fn make_room(&mut self, key: &AlertKey, alert: &Alert) -> bool {
         if self.data.alerts.len() < Alert::MOST || key.family() == Some(AlertFamily::AlertsDropped)
         {
             return true;
         }
         let (index, is_own) = (&self.index.alerts, !key.is_external());
+        let pages = self.data.logic_version >= OUTAGE_PAGES;
         // Within their reserve, Holdfast's own alerts outweigh all external ones.
-        let reserves = self.data.logic_version >= OUTAGE_PAGES
+        let reserves = pages
             && index.ended_count() == 0
             && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
-        let lightest = if reserves { index.lightest_external() } else { index.lightest() };
-        let lightest =
-            lightest.filter(|it| reserves && is_own || **it < weight(key, alert)).cloned();
+        let lightest = if reserves { index.lightest_external() } else { index.lightest(pages) };
+        let is_region = pages && region_of(key).is_some();
+        let lightest = lightest.filter(|it| {
+            reserves && is_own || is_region && it.1 <= alert.severity || **it < weight(key, alert)
+        });
+        let lightest = lightest.cloned();
         if lightest.as_ref().is_none_or(|(is_firing, ..)| *is_firing) {
             *self.data_mut().alerts_dropped += 1;
         }
@@ -425,6 +430,17 @@ mod tests {
         apply(&mut state, Command::AdvanceTime);
         let told = AlertKey::new("AlertsDropped", "cluster");
         assert!(state.data.alerts.get(&told).is_some_and(|alert| alert.is_firing()));
+    }
+
+    #[test]
+    fn a_full_state_takes_and_keeps_the_alert_that_a_region_is_down() {
+        let (mut state, region) = (full(), AlertKey::new("RegionDown", "eu"));
+        let latest = Alert { since: Timestamp(2), ..alert(Severity::Warning) };
+        assert!(!Monitor::new(&mut state).make_room(&key(Alert::MOST), &latest));
+        assert!(Monitor::new(&mut state).make_room(&region, &latest));
+        state.put_alert(&region, latest);
+        assert!(Monitor::new(&mut state).make_room(&key(Alert::MOST), &alert(Severity::Error)));
+        assert!(state.data.alerts.contains_key(&region));
     }
 
     fn external(number: usize) -> AlertKey {

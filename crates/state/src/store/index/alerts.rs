@@ -40,9 +40,11 @@ impl AlertIndex {
         self.about.get(part).into_iter().flatten()
     }
 
-    /// Returns the lightest alert.
-    pub(crate) fn lightest(&self) -> Option<&Weight> {
-        self.by_weight.iter().filter_map(BTreeSet::first).min()
+    /// Returns the lightest alert. `spares_regions` leaves out firing alerts that a region is down.
+    pub(crate) fn lightest(&self, spares_regions: bool) -> Option<&Weight> {
+        let is_spared =
+            |(fires, .., key): &Weight| spares_regions && *fires && region_of(key).is_some();
+        self.by_weight.iter().filter_map(|all| all.iter().find(|it| !is_spared(it))).min()
     }
 
     /// Returns the lightest external alert.
