@@ -95,9 +95,26 @@ impl State {
         if self.data.logic_version < EARLY_WARNINGS {
             return;
         }
-        for region in &turned {
-            self.unchecked.services.extend(self.index.regions.services(region).cloned());
+        if !self.spreads_work() {
+            for region in &turned {
+                self.unchecked.services.extend(self.index.regions.services(region).cloned());
+            }
+        } else if !turned.is_empty() {
+            self.uncheck_region_causes();
         }
         self.unchecked.regions.extend(turned);
+    }
+
+    /// Marks the alerts whose causes can change when a region fails or recovers.
+    ///
+    /// An alert names a region as its cause whether that is down or not. Only the choice among
+    /// several regions changes. The limit on alerts bounds the search.
+    fn uncheck_region_causes(&mut self) {
+        let services = &self.data.services;
+        let affected = self.index.alerts.services().filter(|id| {
+            services.get(id).is_some_and(|service| RegionIndex::has_several_behind(service))
+        });
+        self.unchecked.services.extend(affected);
+        self.unchecked.journeys.extend(self.index.journeys.names().cloned());
     }
 }

@@ -8,8 +8,9 @@ use core::time::Duration;
 use holdfast_failover::observation::ObserverState::{self, Down, Up};
 use holdfast_failover::observation::{Extent, Observation, Report, Target};
 use holdfast_failover::quorum::Verdict;
+use holdfast_ops::alert::AlertKey;
 use holdfast_types::hash::Hash;
-use holdfast_types::id::{AgentId, BootId, GroupId, ServiceId};
+use holdfast_types::id::{AgentId, BootId, EndpointName, GroupId, ServiceId};
 use holdfast_types::logic_version::SWEEPS;
 use holdfast_types::spec::Exclusive;
 use holdfast_types::spec::fixtures::{service, zone};
@@ -125,6 +126,18 @@ impl Group {
             self.state
                 .change_service(&id(number), |service, data| service.recheck = Some(*data.at));
         }
+    }
+
+    /// Sets the verdict on an endpoint to down, without a decision.
+    fn fail(&mut self, number: usize, endpoint: &str) {
+        let name: EndpointName = endpoint.parse().expect("a name");
+        self.state.change_service(&id(number), |service, _| {
+            service.endpoints.get_mut(&name).expect("it is declared").verdict = Verdict::Down;
+        });
+    }
+
+    fn is_firing(&self, family: &str, subject: &str) -> bool {
+        self.state.data.alerts.get(&AlertKey::new(family, subject)).is_some_and(|it| it.is_firing())
     }
 
     fn has_moved(&self, number: usize) -> bool {
@@ -270,4 +283,31 @@ fn frozen_services_that_stay_due_do_not_stop_a_sweep() {
     group.send(Command::AdvanceTime);
     group.send(Command::AdvanceTime);
     assert!(group.state.data.sweeps.is_empty());
+}
+
+#[test]
+fn a_region_that_fails_compares_only_the_alerts_that_can_change() {
+    for (version, compared) in [(SWEEPS, 11), (SWEEPS - 1, SERVICES)] {
+        let mut group = Group::new(version);
+        for number in 0..SERVICES {
+            group.state.change_service(&id(number), |service, _| {
+                let pools = Arc::make_mut(&mut service.spec).pools.iter_mut();
+                pools.for_each(|pool| pool.region = pool.name.as_str().parse().ok());
+            });
+        }
+        (0..230).chain([LAST]).for_each(|number| group.fail(number, "e1"));
+        group.fail(LAST, "e2");
+        group.send(Command::AdvanceTime);
+        assert!(!group.is_firing("RegionDown", "eu"));
+
+        (230..240).for_each(|number| group.fail(number, "e1"));
+        group.state.update_region_health();
+        assert_eq!(group.state.unchecked.services.len(), compared);
+        group.send(Command::AdvanceTime);
+        assert!(group.is_firing("RegionDown", "eu"));
+        for (key, condition) in crate::conditions(group.state.snapshot()) {
+            let causes = group.state.data.alerts.get(&key).map(|alert| &alert.causes);
+            assert_eq!(causes, Some(&condition.causes), "{key}");
+        }
+    }
 }

@@ -6,6 +6,7 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use holdfast_ops::alert::{Alert, AlertKey, Severity};
+use holdfast_types::id::ServiceId;
 use holdfast_types::time::Timestamp;
 
 use crate::monitoring::region_outages::region_of;
@@ -38,6 +39,11 @@ impl AlertIndex {
     /// Returns the alerts about a part of the state, such as `service/shop`.
     pub(crate) fn about(&self, part: &str) -> impl Iterator<Item = &AlertKey> {
         self.about.get(part).into_iter().flatten()
+    }
+
+    /// Returns the services that have a stored alert.
+    pub(crate) fn services(&self) -> impl Iterator<Item = ServiceId> {
+        self.about.keys().filter_map(|part| ServiceId::new(part.strip_prefix("service/")?).ok())
     }
 
     /// Returns the lightest alert. `spares_regions` leaves out firing alerts that a region is down.

@@ -124,11 +124,13 @@ impl RegionIndex {
 
     /// Returns the region that explains why endpoints of a service are down, if one does.
     pub(crate) fn behind<'a>(&self, service: &'a ServiceState) -> Option<&'a RegionName> {
-        let down = service.spec.endpoints().filter(|(_, endpoint)| {
-            let state = service.endpoints.get(&endpoint.name);
-            state.is_some_and(|state| state.verdict == Verdict::Down)
-        });
-        self.explaining(down.map(|(pool, _)| pool.region.as_ref()))
+        self.explaining(failed_regions(service))
+    }
+
+    /// Returns `true` if the region [behind](Self::behind) a service depends on which are down.
+    pub(crate) fn has_several_behind(service: &ServiceState) -> bool {
+        let mut regions = failed_regions(service);
+        regions.next().is_some_and(|first| regions.any(|other| other != first))
     }
 
     /// Returns the region that explains failures in these regions, if all are in one.
@@ -174,6 +176,15 @@ impl RegionIndex {
         }
         turned
     }
+}
+
+/// Returns the region of each endpoint of a service that is down.
+fn failed_regions(service: &ServiceState) -> impl Iterator<Item = Option<&RegionName>> {
+    let down = service.spec.endpoints().filter(move |(_, endpoint)| {
+        let state = service.endpoints.get(&endpoint.name);
+        state.is_some_and(|state| state.verdict == Verdict::Down)
+    });
+    down.map(|(pool, _)| pool.region.as_ref())
 }
 
 /// Counts the endpoints of a service by region.
