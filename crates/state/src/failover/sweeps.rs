@@ -51,6 +51,8 @@ pub enum SweepScope {
     Selecting,
     /// All services.
     All,
+    /// All services, after alerts were dropped; only their alerts are evaluated.
+    Alerts,
 }
 
 impl State {
@@ -152,7 +154,7 @@ impl State {
             }
         }
         for id in &found {
-            if scope == SweepScope::Selecting {
+            if matches!(scope, SweepScope::Selecting | SweepScope::Alerts) {
                 self.unchecked.add_service(id);
                 continue;
             }
@@ -183,7 +185,7 @@ impl State {
             }
             SweepScope::Voided => void_among(service, &self.data.agents).next().is_some(),
             SweepScope::Selecting => service.spec.quorum.observers.is_some(),
-            SweepScope::All => true,
+            SweepScope::All | SweepScope::Alerts => true,
         }
     }
 }

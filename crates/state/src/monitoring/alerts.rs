@@ -22,6 +22,7 @@ use holdfast_types::time::Timestamp;
 use super::change_alerts::of_changes;
 use super::monitor::Monitor;
 use crate::State;
+use crate::failover::sweeps::{Sweep, SweepScope};
 use crate::log::event::Event;
 use crate::monitoring::conditions::{
     Condition, Conditions, conditions, near_end, of_group, of_service, of_zone, override_ends,
@@ -152,10 +153,10 @@ impl Monitor<'_> {
         } else {
             self.data.alerts.len() <= Alert::MOST / 2
         };
-        if self.data.alerts_dropped > 0 && has_room {
+        if self.data.alerts_dropped > 0 && has_room && !self.is_sweeping(SweepScope::Alerts) {
             *self.data_mut().alerts_dropped = 0;
             // What was dropped may still fire.
-            self.uncheck_all();
+            self.uncheck_dropped();
         }
     }
 
@@ -301,6 +302,20 @@ impl State {
     /// Marks every service, every zone and every region that is down for a comparison.
     pub(crate) fn uncheck_all(&mut self) {
         self.unchecked.services.extend(self.data.services.keys().cloned());
+        self.uncheck_all_but_services();
+    }
+
+    /// Marks everything that may have a dropped alert. A large group leaves its services to a sweep.
+    pub(super) fn uncheck_dropped(&mut self) {
+        if self.spreads_work() {
+            self.queue_sweep(Sweep { scope: SweepScope::Alerts, after: None });
+            self.uncheck_all_but_services();
+        } else {
+            self.uncheck_all();
+        }
+    }
+
+    fn uncheck_all_but_services(&mut self) {
         self.unchecked.zones.extend(self.data.zones.keys().cloned());
         self.unchecked.silences = true;
         self.unchecked.changes = true;

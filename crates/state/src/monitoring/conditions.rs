@@ -37,6 +37,7 @@ use super::slos::of_objectives;
 use crate::access::breakglass;
 use crate::failover::observers::lacks_observers;
 use crate::failover::outages::outage_of;
+use crate::failover::sweeps::SweepScope;
 use crate::store::index::{JourneyIndex, RegionIndex};
 use crate::{AgentState, ServiceState, Snapshot, ZoneState};
 
@@ -444,7 +445,10 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     let pause_ends = pause.and_then(|pause| near_end(pause.set_at, pause.expires_at));
     let is_reminded =
         |pause: &Pause| reminded_at(data, pause).is_some_and(|reminded| reminded <= data.at);
-    let is_full = data.alerts_dropped > 0 || data.outbox.places.len() >= Outbox::MOST;
+    // Dropped alerts are missing until the sweep has found them.
+    let is_refilling = data.sweeps.iter().any(|sweep| sweep.scope == SweepScope::Alerts);
+    let is_full =
+        data.alerts_dropped > 0 || is_refilling || data.outbox.places.len() >= Outbox::MOST;
     for (family, holds) in [
         (AlertFamily::AlertsDropped, is_full),
         (AlertFamily::AutomationPaused, pause.is_some_and(is_reminded)),

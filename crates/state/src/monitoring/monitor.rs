@@ -1,7 +1,8 @@
 //! The boundary around monitoring: alerts, notifications, SLOs and incidents (ADR 16).
 //!
 //! Invariant: a [`Monitor`] reads the whole state and writes only monitoring's part. Its field is
-//! private, so no monitoring logic may live in this module or below it.
+//! private, so no monitoring logic may live in this module or below it. That part includes the sweep
+//! for dropped alerts, which yields to all other sweeps.
 
 #[cfg(test)]
 mod tests;
@@ -103,8 +104,8 @@ impl Monitor<'_> {
         self.state.change_objective(name, change)
     }
 
-    pub(crate) fn uncheck_all(&mut self) {
-        self.state.uncheck_all();
+    pub(crate) fn uncheck_dropped(&mut self) {
+        self.state.uncheck_dropped();
     }
 }
 

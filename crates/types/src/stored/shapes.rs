@@ -656,7 +656,7 @@ const SHAPES: &[Shape] = shapes! {
     StoredReply { index result request @18 }
     StreamCursor { name sent problem rewinds @18 }
     Sweep { scope after }
-    SweepScope [ Paused GroupBudget Unremoved Voided Selecting All ]
+    SweepScope [ Paused GroupBudget Unremoved Voided Selecting All Alerts ]
     Switchover { to phase origin demoted }
     SwitchoverOrigin [ Selection Approval Command Force ]
     SwitchoverPhase [ Check Demote Fence ]

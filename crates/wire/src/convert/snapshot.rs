@@ -328,6 +328,7 @@ impl Convert for Sweep {
             SweepScope::Voided => pb::SweepScope::Voided,
             SweepScope::Selecting => pb::SweepScope::Selecting,
             SweepScope::All => pb::SweepScope::All,
+            SweepScope::Alerts => pb::SweepScope::Alerts,
         };
         pb::Sweep { scope: scope as i32, after: self.after.as_ref().map(ToString::to_string) }
     }
@@ -340,6 +341,7 @@ impl Convert for Sweep {
             Ok(pb::SweepScope::Voided) => SweepScope::Voided,
             Ok(pb::SweepScope::Selecting) => SweepScope::Selecting,
             Ok(pb::SweepScope::All) => SweepScope::All,
+            Ok(pb::SweepScope::Alerts) => SweepScope::Alerts,
             Ok(pb::SweepScope::Unspecified) => return Err(DecodeError::missing("scope")),
             Err(_) => {
                 let problem = format!("there is no value {}", proto.scope);

@@ -311,3 +311,19 @@ fn a_region_that_fails_compares_only_the_alerts_that_can_change() {
         }
     }
 }
+
+#[test]
+fn dropped_alerts_return_in_steps_and_are_reported_as_dropped_until_the_last() {
+    let (mut group, check) = (Group::new(SWEEPS), service().checks[0].name.clone());
+    let subject = format!("{}:{check}", id(LAST));
+    group.state.change_service(&id(LAST), |service, _| service.unjudged.insert(check));
+    group.send(Command::AdvanceTime);
+    group.state.remove_alert(&AlertKey::new("CheckUnjudged", &subject));
+    *group.state.data.unindexed().alerts_dropped = 1;
+    for is_back in [false, false, true] {
+        assert_eq!(group.send(Command::AdvanceTime), 0);
+        assert_eq!(group.is_firing("CheckUnjudged", &subject), is_back);
+        assert_eq!(group.is_firing("AlertsDropped", "cluster"), !is_back);
+    }
+    assert!(group.state.data.sweeps.is_empty());
+}
