@@ -82,6 +82,12 @@ impl State {
 
     /// Checks that some service has a pool in this region. Errors: the regions that pools have.
     fn check_region(&self, name: &RegionName) -> Result<(), Rejection> {
+        // The index lacks pools without endpoints, and what this entry has changed.
+        let mut indexed =
+            self.index.regions.services(name).filter_map(|id| self.data.services.get(id));
+        if indexed.any(|it| it.spec.pools.iter().any(|pool| pool.region.as_ref() == Some(name))) {
+            return Ok(());
+        }
         let pools = self.data.services.values().flat_map(|state| &state.spec.pools);
         let regions: BTreeSet<&RegionName> =
             pools.filter_map(|pool| pool.region.as_ref()).collect();
