@@ -29,8 +29,8 @@ use holdfast_types::zone::signing::ZoneKey;
 use self::zone_names::{answers_at, refuse_missing, static_names};
 use crate::failover::observers::Observers;
 use crate::failover::verdicts::{evidence_of, is_heartbeat};
-use crate::store::index::Index;
 use crate::store::index::zone_records::ZoneRecords;
+use crate::store::index::{self, Index, have_same_names};
 use crate::view::{CopyStatus, Dynamic, View};
 use crate::{ServiceState, Snapshot, ZoneState};
 
@@ -53,13 +53,10 @@ pub(crate) struct Published {
     updated: BTreeMap<DnsName, BTreeSet<DnsName>>,
     orders: bool,
     agents: bool,
-    /// Names to which each service contributes data.
-    owned: BTreeMap<ServiceId, Vec<DnsName>>,
     /// Number of services per TTL in each zone.
     ///
     /// Negative answers must not outlive positive ones.
     ttls: BTreeMap<DnsName, BTreeMap<Duration, u32>>,
-    counted: BTreeMap<ServiceId, (DnsName, Duration)>,
     common: Common,
 }
 
@@ -77,16 +74,9 @@ struct Renaming {
 }
 
 impl Renaming {
-    /// Replaces the data of one owner, and returns the names of the new data.
-    fn replace(
-        &mut self,
-        present: &Answers,
-        old: Vec<DnsName>,
-        new: Vec<(DnsName, NameAnswers)>,
-    ) -> Vec<DnsName> {
-        self.replace_changed(old, new, |name, now| {
-            present.names.get(name).is_none_or(|was| **was != *now)
-        })
+    /// Replaces the data of one owner.
+    fn replace(&mut self, present: &Answers, old: Vec<DnsName>, new: Vec<(DnsName, NameAnswers)>) {
+        self.replace_changed(old, new, |name, now| differs_from(present, name, now));
     }
 
     /// As [`Renaming::replace`]. `differs` decides for each name that the owner already had.
@@ -95,21 +85,52 @@ impl Renaming {
         old: Vec<DnsName>,
         new: Vec<(DnsName, NameAnswers)>,
         differs: impl Fn(&DnsName, &NameAnswers) -> bool,
-    ) -> Vec<DnsName> {
+    ) {
         // Most changes keep all names, and equality is much cheaper than the canonical order.
         if old.iter().eq(new.iter().map(|(name, _)| name)) {
-            // The old names share their text with the keys of the answers; the new ones are copies.
-            let new = old.iter().cloned().zip(new.into_iter().map(|(_, now)| now));
-            self.new.extend(new.filter(|(name, now)| differs(name, now)));
-            return old;
+            return self.update(new, differs);
         }
-        let names: Vec<DnsName> = new.iter().map(|(name, _)| name.clone()).collect();
-        let changes = |(name, now): &(DnsName, NameAnswers)| {
-            old.binary_search(name).is_err() || differs(name, now)
-        };
-        self.new.extend(new.into_iter().filter(changes));
-        self.old.extend(old.into_iter().filter(|name| names.binary_search(name).is_err()));
-        names
+        let is_gone = |name: &&DnsName| new.binary_search_by(|(kept, _)| kept.cmp(*name)).is_err();
+        self.old.extend(old.iter().filter(is_gone).cloned());
+        self.update(new, |name, now| old.binary_search(name).is_err() || differs(name, now));
+    }
+
+    /// Sets the data at those names for which `differs` holds.
+    fn update(
+        &mut self,
+        new: Vec<(DnsName, NameAnswers)>,
+        differs: impl Fn(&DnsName, &NameAnswers) -> bool,
+    ) {
+        self.new.extend(new.into_iter().filter(|(name, now)| differs(name, now)));
+    }
+
+    /// Adds the data of a new service. Its names share their text with those of the index.
+    fn add_service(&mut self, owners: &Names, new: Vec<(DnsName, NameAnswers)>) {
+        for (name, data) in new {
+            let indexed = owners.get_key_value(&name).map(|(indexed, _)| indexed.clone());
+            self.new.push((indexed.unwrap_or(name), data));
+        }
+    }
+
+    /// Replaces the data of a service that was published as `before`; `state` is `None` if it is
+    /// deleted.
+    fn replace_service(
+        &mut self,
+        present: &Answers,
+        before: &ServiceStatus,
+        state: Option<&ServiceState>,
+        new: Vec<(DnsName, NameAnswers)>,
+    ) {
+        // The epoch is part of the data at each name, so a new one needs no comparison.
+        let has_new_epoch = state.is_some_and(|state| state.epoch != before.epoch);
+        let differs =
+            |name: &DnsName, now: &NameAnswers| has_new_epoch || differs_from(present, name, now);
+        if state.is_some_and(|state| have_same_names(&before.spec, &state.spec)) {
+            return self.update(new, differs);
+        }
+        let mut old = index::names_of_service(&before.spec);
+        old.sort_unstable();
+        self.replace_changed(old, new, differs);
     }
 
     fn carry_out(self, answers: &mut Answers) {
@@ -186,7 +207,7 @@ impl Published {
         let Index { names: owners, records, rights, resources, .. } = index;
         let mut answers = self.view.answers.as_ref().clone();
         let mut renaming = Renaming::default();
-        let services = self.refresh_services(data, &mut renaming);
+        let services = self.refresh_services(data, owners, &mut renaming);
         let copies = self.refresh_copies(data);
         let dynamic = self.refresh_dynamic(data);
         let zone_keys = self.refresh_zone_keys(data);
@@ -264,7 +285,12 @@ impl Published {
         self.view.clone()
     }
 
-    fn refresh_services(&mut self, data: &Snapshot, renaming: &mut Renaming) -> Services {
+    fn refresh_services(
+        &mut self,
+        data: &Snapshot,
+        owners: &Names,
+        renaming: &mut Renaming,
+    ) -> Services {
         let mut services = self.view.services.clone();
         for id in core::mem::take(&mut self.services) {
             let state = data.services.get(&id).map(|state| &**state);
@@ -276,26 +302,22 @@ impl Published {
                 *status = Arc::new(status_of(data, state, &mut self.common));
                 continue;
             }
-            self.count_ttl(data, &id, state);
+            let before = services.get(&id).map(|before| &**before);
+            self.count_ttl(data, before, state);
             let mut names =
                 state.map(|state| names_of_service(data, &id, state)).unwrap_or_default();
-            if let Some(before) = services.get(&id).filter(|before| before.spec.dns.external) {
+            if let Some(before) = before.filter(|before| before.spec.dns.external) {
                 renaming.old_external.push(before.spec.dns.name.clone());
             }
             if state.is_some_and(|state| state.spec.dns.external) {
                 renaming.new_external.append(&mut names);
             }
-            let old = self.owned.remove(&id).unwrap_or_default();
-            // The epoch is part of the data at each name, so a new one needs no comparison.
-            let new = match state.zip(services.get(&id)) {
-                Some((state, before)) if state.epoch != before.epoch => {
-                    renaming.replace_changed(old, names, |_, _| true)
-                }
-                _ => renaming.replace(&self.view.answers, old, names),
-            };
+            match before {
+                Some(before) => renaming.replace_service(&self.view.answers, before, state, names),
+                None => renaming.add_service(owners, names),
+            }
             match state {
                 Some(state) => {
-                    self.owned.insert(id.clone(), new);
                     services.insert(id, Arc::new(status_of(data, state, &mut self.common)));
                 }
                 None => {
@@ -408,13 +430,22 @@ impl Published {
         }
     }
 
-    /// Updates the number of services per TTL after a change of this service.
-    fn count_ttl(&mut self, data: &Snapshot, id: &ServiceId, state: Option<&ServiceState>) {
+    /// Updates the number of services per TTL for a service that was published as `before`.
+    fn count_ttl(
+        &mut self,
+        data: &Snapshot,
+        before: Option<&ServiceStatus>,
+        state: Option<&ServiceState>,
+    ) {
         let now = state.filter(|state| !state.spec.dns.external).and_then(|state| {
             let apex = zone_of(data, &state.spec.dns.name)?;
             Some((apex, state.ttl.served))
         });
-        let before = self.counted.get(id).cloned();
+        let before = before.filter(|status| !status.spec.dns.external).and_then(|status| {
+            // Its zone may be deleted by now, so look in the last view. Zones do not nest.
+            let (apex, _) = self.view.zones.last_up_to(&status.spec.dns.name)?;
+            status.spec.dns.name.is_within(apex).then(|| (apex.clone(), status.ttl.served))
+        });
         if before == now {
             return;
         }
@@ -427,14 +458,17 @@ impl Published {
                 ttls.remove(&ttl);
             }
             self.zones.insert(apex);
-            self.counted.remove(id);
         }
         if let Some((apex, ttl)) = now {
             *self.ttls.entry(apex.clone()).or_default().entry(ttl).or_default() += 1;
-            self.zones.insert(apex.clone());
-            self.counted.insert(id.clone(), (apex, ttl));
+            self.zones.insert(apex);
         }
     }
+}
+
+/// Returns `true` unless these answers have exactly this data at a name.
+fn differs_from(present: &Answers, name: &DnsName, now: &NameAnswers) -> bool {
+    present.names.get(name).is_none_or(|was| **was != *now)
 }
 
 /// Returns the zone of a name.

@@ -377,3 +377,29 @@ fn a_name_is_in_the_zone_above_it_and_not_in_one_that_sorts_before_it() {
         assert_eq!(zone_of(state.snapshot(), &name(asked)), expected.map(name), "{asked}");
     }
 }
+
+#[test]
+fn a_view_that_follows_changes_has_the_answers_of_a_fresh_one() {
+    let name = |text: &str| DnsName::new(text).expect("a name");
+    let declare = |text: &str, seconds: u64, pools: usize| {
+        let mut service = service();
+        (service.dns.name, service.dns.ttl) = (name(text), Duration::from_secs(seconds));
+        service.pools.truncate(pools);
+        Command::ApplyService { service, if_revision: None }
+    };
+    let delete = || Command::DeleteService { id: service().id, if_revision: None };
+    let other = Zone { name: name("other.test"), records: Vec::new(), ..zone() };
+    let mut state = group_of(1);
+    for batch in [
+        Vec::from([declare("shop.example.test", 7, 2)]),
+        Vec::from([declare("shop.example.test", 9, 1)]),
+        Vec::from([Command::ApplyZone { zone: other, if_revision: None }]),
+        Vec::from([declare("shop.other.test", 6, 2)]),
+        Vec::from([delete(), declare("cart.example.test", 8, 2)]),
+        Vec::from([delete()]),
+    ] {
+        batch.into_iter().for_each(|command| apply(&mut state, command));
+        let fresh = State::restore(state.snapshot().clone()).view();
+        assert_eq!(state.view().answers, fresh.answers);
+    }
+}
