@@ -289,7 +289,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
         spec: Arc::new(Service::from_proto(spec)?),
         revision: entry.revision,
         epoch: Epoch(status.epoch),
-        selection: Selection::from_proto(selection)?,
+        selection: Arc::new(Selection::from_proto(selection)?),
         selected_at: Timestamp(status.selected_at_ms),
         steps: Arc::default(),
         decided_at: Timestamp(status.decided_at_ms),

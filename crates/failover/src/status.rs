@@ -81,7 +81,7 @@ pub struct ServiceStatus {
     /// Epoch of the service's answer.
     pub epoch: Epoch,
     /// Present selection.
-    pub selection: Selection,
+    pub selection: Arc<Selection>,
     /// Time of the selection's last change.
     pub selected_at: Timestamp,
     /// Explanation of the last decision.

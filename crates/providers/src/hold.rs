@@ -121,7 +121,11 @@ mod tests {
             spec: spec.clone(),
             revision: 1,
             epoch: Epoch(1),
-            selection: Selection { served: served.collect(), basis, ..Selection::default() },
+            selection: Arc::new(Selection {
+                served: served.collect(),
+                basis,
+                ..Selection::default()
+            }),
             selected_at: Timestamp(10),
             steps: Arc::default(),
             decided_at: Timestamp(10),

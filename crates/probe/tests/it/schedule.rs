@@ -309,7 +309,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             spec: Arc::new(spec.clone()),
             revision,
             epoch: Epoch(0),
-            selection: Selection::default(),
+            selection: Arc::new(Selection::default()),
             selected_at: Timestamp(0),
             steps: Arc::default(),
             decided_at: Timestamp(0),

@@ -241,7 +241,7 @@ fn step_reason(view: &View, status: &ServiceStatus, step: &Step, now: Timestamp)
         }
         Step::Wanted { .. } => {
             let blocked = status.blocked.as_ref();
-            let wanted = blocked.map_or(&status.selection, |blocked| &blocked.wanted);
+            let wanted = blocked.map_or(&*status.selection, |blocked| &blocked.wanted);
             let answer = describe_with(wanted, "");
             Reason::new("wanted", "decided", format!("health status and overrides select {answer}"))
         }

@@ -4,6 +4,7 @@
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use holdfast_failover::combine;
@@ -32,7 +33,7 @@ use crate::{EndpointState, OpinionState, ServiceState, State};
 ///
 /// A service without endpoints has nothing to choose from.
 fn all_down(service: &ServiceState) -> Option<AllDown> {
-    let Selection { basis, served, refused, .. } = &service.selection;
+    let Selection { basis, served, refused, .. } = &*service.selection;
     let chose = *basis == Basis::AllDown && (*refused || !served.is_empty());
     chose.then(|| service.spec.failover.all_down.clone())
 }
@@ -113,7 +114,7 @@ impl State {
                 footings: &footings,
                 pin,
                 current: &service.selection,
-                last_good: service.last_good.as_ref(),
+                last_good: service.last_good.as_deref(),
                 departures: (version >= POOL_MOVES_ONLY).then_some(&service.departures),
                 version_8: version >= DRAINED_BEFORE_DOWN,
                 version_9: version >= JOINT_READMISSION,
@@ -176,6 +177,7 @@ impl State {
         let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } =
             decision;
         self.count_removals(removed);
+        let steps = self.published.share_steps(&steps);
         let cause = cause.unwrap_or(match touch {
             Touch::Declared | Touch::Resolved => Cause::Declared,
             // Without a cause of its own the answer follows only an order, even one that had to wait for a verdict.
@@ -193,18 +195,18 @@ impl State {
             note_blocked(work, id, service.blocked.as_deref(), blocked.as_ref());
             let changed = !selection.same_answer(&service.selection);
             // A clone has no spare capacity, and each service keeps its selection for long.
-            let from = (selection != service.selection)
-                .then(|| core::mem::replace(&mut service.selection, selection.clone()));
+            let from = (selection != *service.selection)
+                .then(|| core::mem::replace(&mut service.selection, Arc::new(selection.clone())));
             service.automatic = automatic;
             service.blocked = blocked.map(Box::new);
             service.recheck = recheck;
             if pools_only {
-                note_departures(service, from.as_ref(), at);
+                note_departures(service, from.as_deref(), at);
             }
             service.steps = steps;
             service.decided_at = at;
             service.note_reached();
-            if is_good(service) && service.last_good.as_ref() != Some(&service.selection) {
+            if is_good(service) {
                 service.last_good = Some(service.selection.clone());
             }
             let from = from.filter(|_| changed)?;
@@ -219,8 +221,8 @@ impl State {
                 epoch: service.epoch,
                 trouble_since: trouble_since(service, &from, reported),
                 all_down: all_down(service),
-                from,
-                to: service.selection.clone(),
+                from: Arc::unwrap_or_clone(from),
+                to: Selection::clone(&service.selection),
                 cause: reported,
             };
             if cause.is_automatic() && counts {
@@ -414,7 +416,7 @@ mod tests {
         let stored = state.data.services.get(&id).expect("declared");
         let decision = Decision {
             automatic: stored.automatic.clone(),
-            selection: stored.selection.clone(),
+            selection: Selection::clone(&stored.selection),
             cause: None,
             blocked: None,
             steps: Vec::new(),

@@ -32,7 +32,7 @@ use crate::{ServiceState, State};
 impl ServiceState {
     /// Returns the endpoint that should write; `None` while nothing is up.
     pub(super) fn wanted_writer(&self) -> Option<&Served> {
-        let Selection { active, served, basis, .. } = &self.selection;
+        let Selection { active, served, basis, .. } = &*self.selection;
         served.iter().find(|one| Some(&one.pool) == active.as_ref() && *basis != Basis::AllDown)
     }
 }

@@ -360,7 +360,7 @@ impl ServiceState {
         match change {
             GuidanceChange::Placed { plan, run, layout } => {
                 let earlier = guidance.placement.take().filter(|placed| placed.run == *run);
-                let Selection { active, basis, .. } = &self.selection;
+                let Selection { active, basis, .. } = &*self.selection;
                 let has_all = active.is_some() && *active == layout.pool && *basis != Basis::Split;
                 let goes_on = earlier.as_ref().filter(|placed| placed.layout.pool == layout.pool);
                 let had_all = goes_on.map_or(has_all, |placed| placed.had_all);

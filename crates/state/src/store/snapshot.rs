@@ -330,11 +330,11 @@ pub struct ServiceState {
     /// Log index at which the answer last changed.
     pub epoch: Epoch,
     /// Present selection.
-    pub selection: Selection,
+    pub selection: Arc<Selection>,
     /// Time of the selection's last change.
     pub selected_at: Timestamp,
     /// Last selection from a time when something was up.
-    pub last_good: Option<Selection>,
+    pub last_good: Option<Arc<Selection>>,
     /// Automatic state of the service.
     pub automatic: Automatic,
     /// Move that a brake blocks, if any.
@@ -342,7 +342,7 @@ pub struct ServiceState {
     /// Times of the automatic moves within the window, oldest first.
     pub moves: Vec<Timestamp>,
     /// Explanation of the last decision.
-    pub steps: Vec<Step>,
+    pub steps: Arc<[Step]>,
     /// Time of the last decision.
     pub decided_at: Timestamp,
     /// Endpoints by name.

@@ -17,6 +17,7 @@ use self::common::{Common, intern};
 use self::service_names::{answers_as, names_of_service};
 pub use self::supposed::dead_aliases;
 use holdfast_failover::answers::{Answers, NameAnswers, ZoneAnswers};
+use holdfast_failover::decision::Step;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::registration::EndpointLease;
 use holdfast_failover::status::{CheckStatus, EndpointStatus, ServiceStatus};
@@ -180,6 +181,11 @@ impl Published {
     pub(crate) fn mark_names(&mut self, zone: &DnsName, names: impl Iterator<Item = DnsName>) {
         self.updated.entry(zone.clone()).or_default().extend(names);
         self.mark_zone(zone);
+    }
+
+    /// Returns the explanation of a decision, shared with recent equal ones.
+    pub(crate) fn share_steps(&mut self, steps: &[Step]) -> Arc<[Step]> {
+        intern(&mut self.common.steps, steps)
     }
 
     pub(crate) fn mark_orders(&mut self) {
@@ -575,7 +581,7 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
         epoch: state.epoch,
         selection: state.selection.clone(),
         selected_at: state.selected_at,
-        steps: intern(&mut common.steps, &state.steps[..]),
+        steps: state.steps.clone(),
         decided_at: state.decided_at,
         authorization: data.authorizations.get(&state.spec.id).cloned(),
         writer: state.writer.clone(),

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use holdfast_failover::decision::{Selection, Step};
 use holdfast_failover::flapping::Flaps;
 use holdfast_failover::observation::Target;
 use holdfast_failover::placement::Guidance;
@@ -419,7 +420,7 @@ pub(crate) fn service(state: &ServiceState) -> pb::ServiceState {
         epoch: state.epoch.0,
         selection: Some(state.selection.to_proto()),
         selected_at_ms: state.selected_at.0,
-        last_good: state.last_good.as_ref().map(Convert::to_proto),
+        last_good: state.last_good.as_deref().map(Convert::to_proto),
         automatic: Some(state.automatic.to_proto()),
         blocked: state.blocked.as_deref().map(Convert::to_proto),
         moves_ms: stamps(&state.moves),
@@ -450,16 +451,21 @@ fn from_service(
     proto: pb::ServiceState,
 ) -> Result<(holdfast_types::ServiceId, Arc<ServiceState>), DecodeError> {
     let spec: holdfast_types::spec::Service = required("spec", proto.spec)?;
+    let selection: Arc<Selection> = Arc::new(required("selection", proto.selection)?);
+    let last_good: Option<Selection> = optional("last_good", proto.last_good)?;
+    let last_good =
+        last_good.map(|good| if good == *selection { selection.clone() } else { Arc::new(good) });
+    let steps: Vec<Step> = from_list("steps", proto.steps)?;
     let state = ServiceState {
         revision: proto.revision,
         epoch: Epoch(proto.epoch),
-        selection: required("selection", proto.selection)?,
+        selection,
         selected_at: Timestamp(proto.selected_at_ms),
-        last_good: optional("last_good", proto.last_good)?,
+        last_good,
         automatic: required("automatic", proto.automatic)?,
         blocked: optional("blocked", proto.blocked)?.map(Box::new),
         moves: proto.moves_ms.into_iter().map(Timestamp).collect(),
-        steps: from_list("steps", proto.steps)?,
+        steps: steps.into(),
         decided_at: Timestamp(proto.decided_at_ms),
         endpoints: each("endpoints", proto.endpoints, from_endpoint)?,
         ttl: required("ttl", proto.ttl)?,

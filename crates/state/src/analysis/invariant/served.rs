@@ -47,7 +47,7 @@ impl Served {
         for (id, status) in view.services.iter() {
             let epochs = self.committed.entry(id.clone()).or_default();
             epochs.entry(status.epoch).or_insert_with(|| {
-                let usual = &status.selection;
+                let usual = &*status.selection;
                 let routes = status.rerouting.routes.values();
                 let routes =
                     routes.map(|route| Selection { served: route.clone(), ..usual.clone() });

@@ -123,7 +123,7 @@ fn rewrite(history: &mut [(View, Vec<Record>, Hash)], change: impl Fn(&mut Event
 
 fn selection_of(view: &mut View) -> &mut Selection {
     let status = view.services.get_mut(&shop()).expect("it is declared");
-    &mut Arc::make_mut(status).selection
+    Arc::make_mut(&mut Arc::make_mut(status).selection)
 }
 
 #[test]

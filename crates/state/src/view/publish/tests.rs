@@ -403,3 +403,13 @@ fn a_view_that_follows_changes_has_the_answers_of_a_fresh_one() {
         assert_eq!(state.view().answers, fresh.answers);
     }
 }
+
+#[test]
+fn the_view_shares_the_selection_and_its_explanation_with_the_state() {
+    let mut state = group_of(1);
+    let view = state.view();
+    let (id, status) = view.services.iter().next().expect("declared");
+    let stored = state.snapshot().services.get(id).expect("declared");
+    assert!(Arc::ptr_eq(&status.selection, &stored.selection));
+    assert!(Arc::ptr_eq(&status.steps, &stored.steps));
+}
