@@ -82,7 +82,7 @@ pub(crate) fn service(ttl: Duration, pools: Vec<Pool>) -> Service {
             window: Duration::from_secs(30),
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

@@ -20,6 +20,7 @@ use core::time::Duration;
 
 use holdfast_types::id::{EndpointName, PoolName, RegionName, ResourceName};
 use holdfast_types::logic_version::CNAME_FLATTENING;
+use holdfast_types::sparse::Empty;
 use holdfast_types::spec::{Policy, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -176,6 +177,17 @@ pub struct Guidance {
     pub shifted_at: Option<Timestamp>,
     /// Fault that the observers have yet to detect. It does not affect the answer.
     pub probe_fault: Option<Box<ProbeFault>>,
+}
+
+impl Empty for Guidance {
+    const EMPTY: &'static Self = &Self {
+        placement: None,
+        fault: None,
+        window_drains: BTreeSet::new(),
+        withheld_by: None,
+        shifted_at: None,
+        probe_fault: None,
+    };
 }
 
 impl Guidance {

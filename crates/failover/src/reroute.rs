@@ -18,6 +18,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_types::id::{EndpointName, RegionName};
+use holdfast_types::sparse::Empty;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -132,6 +133,11 @@ impl SpotTimes {
             _ => Some(present),
         }
     }
+}
+
+impl Empty for Rerouting {
+    const EMPTY: &'static Self =
+        &Self { spots: Vec::new(), routes: BTreeMap::new(), held: BTreeMap::new() };
 }
 
 impl Rerouting {

@@ -144,7 +144,7 @@ impl Catalogue {
             checks: vec![check(swarm)],
             quorum,
             failover: rules(swarm, name.starts_with("vault") || name == "db"),
-            context: ServiceContext::default(),
+            context: ServiceContext::default().into(),
         };
         self.services.push(Offered { spec, zone, sites: (first..self.sites.len()).collect() });
     }

@@ -187,7 +187,7 @@ fn service(number: u8, label: &str, pools: &[u8], how: (Policy, FailoverRules)) 
         checks: vec![check],
         quorum: Quorum::default(),
         failover: how.1,
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

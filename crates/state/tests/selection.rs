@@ -162,7 +162,7 @@ fn service(names: &[EndpointName], mode: Mode) -> Service {
         checks: Vec::new(),
         quorum: Quorum::default(),
         failover: FailoverRules { mode, ..FailoverRules::default() },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

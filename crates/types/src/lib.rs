@@ -23,6 +23,7 @@ pub mod sealed;
 pub mod seam;
 pub mod shared_map;
 pub mod small_map;
+pub mod sparse;
 pub mod spec;
 pub mod stored;
 pub mod time;

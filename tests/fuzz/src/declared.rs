@@ -249,6 +249,6 @@ pub(crate) fn service(apex: &DnsName, label: &str, policy: Policy) -> Service {
         }],
         quorum: Quorum::default(),
         failover: FailoverRules::default(),
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }

@@ -96,7 +96,7 @@ fn shop(version: u32) -> Service {
             window: Duration::from_secs(30),
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

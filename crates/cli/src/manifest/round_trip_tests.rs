@@ -130,7 +130,7 @@ fn service() -> impl Strategy<Value = Service> {
             for (at, check) in checks.iter_mut().enumerate() {
                 check.name = named(&format!("c{at}"));
             }
-            let context = ServiceContext::default();
+            let context = ServiceContext::default().into();
             Service { id: named(id), dns, policy, pools, checks, quorum, failover, context }
         },
     )

@@ -457,7 +457,8 @@ impl ServiceForm {
                 redundancy: self.redundancy.into(),
                 metadata,
                 ..context::context(self.owner, self.depends_on)
-            },
+            }
+            .into(),
         };
         service.validate()?;
         Ok(service)

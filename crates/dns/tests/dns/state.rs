@@ -65,7 +65,7 @@ fn service(label: &str, policy: Policy) -> Service {
             window: 600 * SECOND,
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

@@ -39,7 +39,7 @@ fn service(checks: Vec<Check>) -> Service {
             window: seconds(60),
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

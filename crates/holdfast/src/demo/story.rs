@@ -494,6 +494,6 @@ fn service(id: &ServiceId, eu: SocketAddr, us: SocketAddr) -> Result<Service> {
             window: Duration::from_secs(3600),
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     })
 }

@@ -52,7 +52,7 @@ fn service() -> Service {
             endpoints: [("e1", 1), ("e2", 2)].map(endpoint).into(),
             capacity: None,
         }],
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
         checks: vec![Check {
             interval: SECOND,
             timeout: SECOND / 2,

@@ -263,7 +263,7 @@ fn service(name: &str, endpoints: Vec<Endpoint>, checks: Vec<Check>) -> Service 
             window: Duration::from_secs(60),
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

@@ -158,6 +158,6 @@ pub(super) fn service(name: &str) -> Service {
         checks: vec![check],
         quorum: Quorum::default(),
         failover: FailoverRules::default(),
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }

@@ -200,7 +200,7 @@ mod tests {
         let declare = |(name, needed): &(&str, &str)| {
             let depends_on = needed.split_whitespace().map(need).collect();
             let context = ServiceContext { depends_on, ..ServiceContext::default() };
-            Service { id: id(name), context, ..service() }
+            Service { id: id(name), context: context.into(), ..service() }
         };
         all.iter().map(declare).collect()
     }

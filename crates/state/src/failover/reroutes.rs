@@ -70,7 +70,7 @@ impl State {
         around: &RerouteContext,
     ) {
         let is_concerned = |it: &&Arc<ServiceState>| {
-            it.spec.failover.reroute.is_some() || it.rerouting != Rerouting::default()
+            it.spec.failover.reroute.is_some() || *it.rerouting != Rerouting::default()
         };
         let Some(service) = self.data.services.get(id).filter(is_concerned).cloned() else {
             return;
@@ -87,7 +87,7 @@ impl State {
         // Otherwise the change would copy the service.
         drop(service);
         self.change_service(id, |service, data| {
-            service.rerouting = next;
+            service.rerouting = next.into();
             service.recheck = service.recheck.into_iter().chain(due).min();
             if changed {
                 (service.epoch, service.selected_at) = (epoch, *data.at);

@@ -41,6 +41,7 @@ use holdfast_types::id::{
 use holdfast_types::name::DnsName;
 use holdfast_types::shared_map::SharedMap;
 use holdfast_types::small_map::SmallMap;
+use holdfast_types::sparse::Sparse;
 use holdfast_types::spec::{Record, Service, Settings, Zone};
 use holdfast_types::time::{Timestamp, for_certain};
 use holdfast_types::zone::copied::{Copied, is_newer};
@@ -358,9 +359,9 @@ pub struct ServiceState {
     /// Checks that too few observers can judge, as the last event about them says.
     pub unjudged: BTreeSet<CheckName>,
     /// What plans, drills and safety rules keep of the service.
-    pub guidance: Guidance,
+    pub guidance: Sparse<Guidance>,
     /// Blind spots of regions, and the routes around them.
-    pub rerouting: Rerouting,
+    pub rerouting: Sparse<Rerouting>,
     /// Resolved addresses of the host-name endpoints.
     pub hosts: Hosts,
     /// Writer of an exclusive service.
@@ -513,6 +514,6 @@ mod tests {
     #[test]
     fn rare_parts_take_no_room_in_a_service_or_an_opinion() {
         let sizes = [size_of::<ServiceState>(), size_of::<Guidance>(), size_of::<OpinionState>()];
-        assert!(sizes[0] <= 768 && sizes[1] <= 96 && sizes[2] <= 88, "{sizes:?}");
+        assert!(sizes[0] <= 512 && sizes[1] <= 96 && sizes[2] <= 88, "{sizes:?}");
     }
 }

@@ -361,7 +361,7 @@ pub(crate) fn service(declared: &Declared) -> Service {
             ..Quorum::default()
         },
         failover: rules(declared),
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     };
     match declared.ttl.as_secs() % 8 {
         0 | 1 => add_load(&mut service, WithoutHeadroom::Spill),

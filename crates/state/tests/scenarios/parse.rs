@@ -142,7 +142,7 @@ pub(crate) fn service(words: &Words) -> Service {
         checks: words.key("checks").unwrap_or("tcp").split(' ').map(check).collect(),
         quorum: quorum(words),
         failover: rules(words),
-        context: context(words),
+        context: context(words).into(),
         id,
     }
 }

@@ -103,7 +103,7 @@ pub(crate) fn service(at: &str) -> Service {
             all_down: AllDown::FailOpen,
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

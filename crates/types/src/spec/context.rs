@@ -1,6 +1,6 @@
 //! Context of a service: who keeps it running, and what it depends on. No failover looks at it.
 
-use alloc::collections::BTreeSet;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Metadata, RecoveryObjectives, Redundancy, SpecError, spec_error};
 use crate::id::ServiceId;
+use crate::sparse::Empty;
 use crate::time::Timestamp;
 
 /// Longest text about an owner, in bytes.
@@ -56,6 +57,23 @@ pub struct Dependency {
     pub service: ServiceId,
     /// `true` if the other service also works without it, only worse.
     pub soft: bool,
+}
+
+impl Empty for ServiceContext {
+    const EMPTY: &'static Self = &Self {
+        owner: ServiceOwner {
+            team: String::new(),
+            escalation: String::new(),
+            runbook: String::new(),
+            chat: String::new(),
+            steward: String::new(),
+            runbook_reviewed: String::new(),
+        },
+        depends_on: Vec::new(),
+        objectives: RecoveryObjectives { rto: None, rpo: None, mtd: None },
+        redundancy: Redundancy { policy: None, needs: None, anti_affinity: BTreeMap::new() },
+        metadata: Metadata { labels: BTreeMap::new(), annotations: BTreeMap::new() },
+    };
 }
 
 impl ServiceContext {

@@ -68,7 +68,7 @@ pub fn service() -> Service {
             window: 600 * SECOND,
             ..FailoverRules::default()
         },
-        context: ServiceContext::default(),
+        context: ServiceContext::default().into(),
     }
 }
 

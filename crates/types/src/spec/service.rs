@@ -16,6 +16,7 @@ use super::{
 use crate::id::{EndpointName, ServiceId};
 use crate::logic_version::CNAME_FLATTENING;
 use crate::name::{DnsName, MAX_LENGTH};
+use crate::sparse::Sparse;
 
 /// DNS settings of a service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,7 +84,7 @@ pub struct Service {
     /// Rules for automatic moves of the answer.
     pub failover: FailoverRules,
     /// Owner and dependencies of the service.
-    pub context: ServiceContext,
+    pub context: Sparse<ServiceContext>,
 }
 
 impl Service {

@@ -8,6 +8,7 @@ use holdfast_failover::flapping::Flaps;
 use holdfast_failover::observation::Target;
 use holdfast_failover::placement::Guidance;
 use holdfast_failover::removals::Removals;
+use holdfast_failover::reroute::Rerouting;
 use holdfast_failover::selection::{Admission, Automatic, Departures};
 use holdfast_failover::status::Agent;
 use holdfast_failover::vote_signature::SignedVote;
@@ -439,7 +440,7 @@ pub(crate) fn service(state: &ServiceState) -> pb::ServiceState {
             .collect(),
         recheck_ms: state.recheck.map(|at| at.0),
         unjudged: state.unjudged.iter().map(ToString::to_string).collect(),
-        guidance: (state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
+        guidance: (*state.guidance != Guidance::default()).then(|| state.guidance.to_proto()),
         rerouting: super::failover::reroute::rerouting(&state.rerouting),
         writer: state.writer.as_deref().map(Convert::to_proto),
         hosts: state.hosts.to_proto(),
@@ -476,8 +477,8 @@ fn from_service(
         })?,
         recheck: proto.recheck_ms.map(Timestamp),
         unjudged: each("unjudged", proto.unjudged, |check: String| parse("check", &check))?,
-        guidance: optional("guidance", proto.guidance)?.unwrap_or_default(),
-        rerouting: optional("rerouting", proto.rerouting)?.unwrap_or_default(),
+        guidance: optional::<Guidance>("guidance", proto.guidance)?.unwrap_or_default().into(),
+        rerouting: optional::<Rerouting>("rerouting", proto.rerouting)?.unwrap_or_default().into(),
         writer: optional("writer", proto.writer)?.map(Arc::new),
         hosts: Convert::from_proto(proto.hosts)?,
         leased: each("leased", proto.leased, |one: pb::LeasedEndpoint| {

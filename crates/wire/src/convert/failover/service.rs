@@ -65,7 +65,8 @@ impl Convert for Service {
                     labels: from_entries(proto.labels),
                     annotations: from_entries(proto.annotations),
                 },
-            },
+            }
+            .into(),
         })
     }
 }

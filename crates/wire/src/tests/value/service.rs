@@ -245,6 +245,6 @@ prop_compose! {
         pools in vec(pool().boxed(), 0..3), checks in vec(check().boxed(), 0..3),
         quorum in quorum().boxed(), failover in rules().boxed(), context in service_context().boxed(),
     ) -> Service {
-        Service { id, dns: ServiceDns { txt, read_name, external, ttl_min, tier, https: https.map(|params| ServiceBinding { params }), ..ServiceDns::new(name, ttl) }, policy, pools, checks, quorum, failover, context }
+        Service { id, dns: ServiceDns { txt, read_name, external, ttl_min, tier, https: https.map(|params| ServiceBinding { params }), ..ServiceDns::new(name, ttl) }, policy, pools, checks, quorum, failover, context: context.into() }
     }
 }
