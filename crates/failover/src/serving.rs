@@ -7,6 +7,7 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt;
 use core::net::IpAddr;
 
 use holdfast_types::id::{EndpointName, Epoch, GroupId, PoolName, RegionName, ServiceId};
@@ -115,6 +116,64 @@ impl Serving {
     }
 }
 
+/// A [`Serving`], or the values from which it is built when somebody reads it.
+///
+/// DNS never reads it, so most services only point to their declaration and their selection. Both
+/// forms are compared and printed as their [`Serving`].
+#[derive(Clone)]
+pub struct LazyServing(Source);
+
+#[derive(Clone, PartialEq, Eq)]
+enum Source {
+    Built(Arc<Serving>),
+    Selected(Arc<Service>, Arc<Selection>),
+}
+
+impl LazyServing {
+    /// As [`Serving::of`], but builds nothing if the declaration and the selection suffice.
+    pub fn of(
+        spec: &Arc<Service>,
+        selection: &Arc<Selection>,
+        answered: &[Served],
+        hosts: &Hosts,
+    ) -> Self {
+        match hosts.0.is_empty() && *answered == *selection.served {
+            true => Self(Source::Selected(Arc::clone(spec), Arc::clone(selection))),
+            false => Serving::of(spec, selection, answered, hosts).into(),
+        }
+    }
+
+    /// Returns the pools and endpoints, which each call may build again.
+    pub fn get(&self) -> Arc<Serving> {
+        match &self.0 {
+            Source::Built(serving) => Arc::clone(serving),
+            Source::Selected(spec, selection) => {
+                Arc::new(Serving::of(spec, selection, &selection.served, &Hosts::default()))
+            }
+        }
+    }
+}
+
+impl From<Serving> for LazyServing {
+    fn from(serving: Serving) -> Self {
+        Self(Source::Built(Arc::new(serving)))
+    }
+}
+
+impl PartialEq for LazyServing {
+    fn eq(&self, other: &Self) -> bool {
+        self.0 == other.0 || self.get() == other.get()
+    }
+}
+
+impl Eq for LazyServing {}
+
+impl fmt::Debug for LazyServing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Debug::fmt(&self.get(), f)
+    }
+}
+
 /// What one agent serves for one service.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decision {
@@ -132,7 +191,7 @@ pub struct Decision {
 impl Decision {
     /// Reads the data at a name; `None` unless it is a service's own name.
     pub fn new(name: DnsName, group: GroupId, answers: Arc<NameAnswers>) -> Option<Self> {
-        let serving = answers.serving.clone()?;
+        let serving = answers.serving.as_ref()?.get();
         Some(Self { name, group, answers, down: BTreeSet::new(), serving })
     }
 
@@ -142,7 +201,7 @@ impl Decision {
         let terms = NameTerms {
             service: Some(service),
             epoch,
-            serving: Some(serving.clone()),
+            serving: Some(LazyServing(Source::Built(serving.clone()))),
             ..NameTerms::default()
         };
         let answers = Arc::new(NameAnswers::new(terms, RecordSets::default()));
@@ -185,4 +244,33 @@ pub struct Decisions {
     pub complete: bool,
     /// Position of each group's view.
     pub groups: BTreeMap<GroupId, ViewPosition>,
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_types::spec::fixtures::service;
+    use holdfast_types::stored::{self, LOGIC_VERSION};
+
+    use super::*;
+    use crate::selection::serve;
+
+    #[test]
+    fn a_lazy_serving_is_compared_and_stored_as_the_built_one() {
+        let (spec, hosts) = (Arc::new(service()), Hosts::default());
+        let all: Vec<Served> = spec.endpoints().map(serve).collect();
+        let selection = Arc::new(Selection { served: all[..1].to_vec(), ..Selection::default() });
+        let at_name = |serving: LazyServing| {
+            let terms = NameTerms { serving: Some(serving), ..NameTerms::default() };
+            NameAnswers::new(terms, RecordSets::default())
+        };
+        let lazy = |answered: &[Served]| LazyServing::of(&spec, &selection, answered, &hosts);
+        assert!(matches!(lazy(&all[..1]).0, Source::Selected(..)));
+        assert_ne!(lazy(&all[..1]), lazy(&all[1..]));
+        for answered in [&all[..1], &all[1..], &all[..0]] {
+            let built = at_name(Serving::of(&spec, &selection, answered, &hosts).into());
+            let data = at_name(lazy(answered));
+            assert_eq!(data, built);
+            assert_eq!(stored::hash(&data, LOGIC_VERSION), stored::hash(&built, LOGIC_VERSION));
+        }
+    }
 }

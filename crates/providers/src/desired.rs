@@ -103,8 +103,8 @@ impl Target {
             return Self::Held("the service fails closed, which a provider cannot do");
         }
         let is_shifting = service.policy == Policy::Failover;
-        let minor = answers.serving.as_deref().filter(|_| is_shifting).map(in_minor_pools);
-        let minor = minor.unwrap_or_default();
+        let minor = answers.serving.as_ref().filter(|_| is_shifting);
+        let minor = minor.map(|serving| in_minor_pools(&serving.get())).unwrap_or_default();
         let least = provider.min_ttl().as_secs();
         let (mut sets, mut notes) = (BTreeMap::new(), BTreeSet::new());
         for set in answers.sets.all().iter() {

@@ -16,7 +16,7 @@ use holdfast_types::id::{Epoch, ServiceId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{RecordSet, RecordSets};
-use crate::serving::Serving;
+use crate::serving::{LazyServing, Serving};
 
 /// Terms on which a name is answered; the default is those of static records.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -32,7 +32,7 @@ pub struct NameTerms {
     /// A and AAAA sets that an ALIAS uses where this name is a CNAME to a host-name endpoint.
     pub flattened: Vec<RecordSet>,
     /// Pools and endpoints behind the records; present at a service's own name.
-    pub serving: Option<Arc<Serving>>,
+    pub serving: Option<LazyServing>,
 }
 
 static OF_ZONE: NameTerms = NameTerms {
@@ -102,7 +102,7 @@ impl Serialize for NameAnswers {
             sets,
             lease: self.lease,
             flattened: &self.flattened,
-            serving: self.serving.as_deref(),
+            serving: self.serving.as_ref().map(LazyServing::get),
         };
         parts.serialize(serializer)
     }
@@ -112,7 +112,7 @@ impl<'de> Deserialize<'de> for NameAnswers {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let Parts { service, epoch, refused, sets, lease, flattened, serving } =
             Parts::<ServiceId, RecordSets, Vec<RecordSet>, Serving>::deserialize(deserializer)?;
-        let serving = serving.map(Arc::new);
+        let serving = serving.map(LazyServing::from);
         Ok(Self::new(NameTerms { service, epoch, refused, lease, flattened, serving }, sets))
     }
 }
@@ -144,7 +144,7 @@ mod tests {
             NameTerms { service: ServiceId::new("shop").ok(), ..none() },
             NameTerms { epoch: Epoch(7), ..none() },
             NameTerms { refused: true, ..none() },
-            NameTerms { serving: Some(Arc::default()), ..none() },
+            NameTerms { serving: Some(Serving::default().into()), ..none() },
             NameTerms { lease: Some(Duration::ZERO), ..none() },
         ] {
             let here = NameAnswers::new(terms.clone(), RecordSets::default());

@@ -37,7 +37,7 @@ fn target(keys: &Value, service: &Service, weights: [u32; 2]) -> String {
     if service.policy == Policy::Failover && served.len() > 1 {
         (builder.policy, selection.basis) = (&Policy::Weighted, Basis::Split);
     }
-    let serving = Some(Arc::new(Serving::of(service, &selection, &served, &hosts)));
+    let serving = Some(Serving::of(service, &selection, &served, &hosts).into());
     let terms = NameTerms { refused: served.is_empty(), serving, ..NameTerms::default() };
     let answers = NameAnswers::new(terms, builder.sets(&served).into());
     match Target::of(&provider(keys), service, &answers, None) {

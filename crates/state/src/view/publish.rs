@@ -124,8 +124,16 @@ impl Renaming {
     ) {
         // The epoch is part of the data at each name, so a new one needs no comparison.
         let has_new_epoch = state.is_some_and(|state| state.epoch != before.epoch);
-        let differs =
-            |name: &DnsName, now: &NameAnswers| has_new_epoch || differs_from(present, name, now);
+        // Equal data is replaced too if it would keep a former declaration or selection in memory.
+        let has_new_source = state.is_some_and(|state| {
+            !Arc::ptr_eq(&state.spec, &before.spec)
+                || !Arc::ptr_eq(&state.selection, &before.selection)
+        });
+        let differs = |name: &DnsName, now: &NameAnswers| {
+            has_new_epoch
+                || has_new_source && now.serving.is_some()
+                || differs_from(present, name, now)
+        };
         if state.is_some_and(|state| have_same_names(&before.spec, &state.spec)) {
             return self.update(new, differs);
         }

@@ -50,7 +50,8 @@ impl World {
             }
             "weights" if words.plain.get(1).is_some_and(|word| word == "served") => {
                 let here = view.answers.of_service(&service().spec.dns.name).expect("published");
-                let served = here.serving.iter().flat_map(|serving| serving.served());
+                let serving = here.serving.as_ref().map(|serving| serving.get());
+                let served = serving.iter().flat_map(|serving| serving.served());
                 let all: Vec<String> = served
                     .map(|(pool, it)| format!("{}/{}*{}", pool.name, it.name, it.weight))
                     .collect();

@@ -13,7 +13,7 @@ use holdfast_consensus::Group;
 use holdfast_dns::AnswersSource;
 use holdfast_failover::answer;
 use holdfast_failover::answers::Answers;
-use holdfast_failover::serving::Serving;
+use holdfast_failover::serving::LazyServing;
 use holdfast_state::audit::spool::{Deed, SpoolReplay, SpooledEvent};
 use holdfast_state::failover::offline_override::{OfflineOrder, StandingOrder};
 use holdfast_state::{Actor, ActorKind, Command, Rejection, State, View};
@@ -185,13 +185,11 @@ fn endpoint_records(answers: &Answers, id: &ServiceId) -> Vec<(DnsName, Vec<(Rec
 }
 
 /// Returns the endpoints of an external service, which have no names in DNS.
-fn external_endpoints<'a>(
-    answers: &'a Answers,
-    id: &ServiceId,
-) -> Vec<(&'a EndpointName, &'a Address, u16)> {
+fn external_endpoints(answers: &Answers, id: &ServiceId) -> Vec<(EndpointName, Address, u16)> {
     let own = answers.external.values().filter(|data| data.service.as_ref() == Some(id));
-    let endpoints = own.filter_map(|data| data.serving.as_deref()).flat_map(Serving::endpoints);
-    endpoints.map(|(_, one)| (&one.name, &one.address, one.port)).collect()
+    let own: Vec<_> = own.filter_map(|data| data.serving.as_ref()).map(LazyServing::get).collect();
+    let endpoints = own.iter().flat_map(|serving| serving.endpoints());
+    endpoints.map(|(_, one)| (one.name.clone(), one.address.clone(), one.port)).collect()
 }
 
 impl OfflineDesk for OfflineHandler {

@@ -146,7 +146,7 @@ mod tests {
             service: ServiceId::new("shop").ok(),
             epoch: Epoch(epoch),
             lease,
-            serving: Some(Arc::new(Serving::default())),
+            serving: Some(Serving::default().into()),
             ..NameTerms::default()
         };
         NameAnswers::new(terms, RecordSets::default())

@@ -47,7 +47,8 @@ fn check_external(view: &View, status: &ServiceStatus) -> Result<(), String> {
         return Err(format!("{name} is external, and DNS answers it"));
     }
     let here = view.answers.external.get(name).ok_or("it is external, and has no data")?;
-    let serves = here.serving.as_ref().is_some_and(|serving| serving.served().next().is_some());
+    let serves =
+        here.serving.as_ref().is_some_and(|serving| serving.get().served().next().is_some());
     if serves || here.refused || spec.endpoints().next().is_none() {
         return Ok(());
     }

@@ -9,7 +9,7 @@ use holdfast_failover::answers::{NameAnswers, NameTerms, Pick, RecordSet, Record
 use holdfast_failover::decision::Served;
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::service_sets::{SetBuilder, address_data};
-use holdfast_failover::serving::Serving;
+use holdfast_failover::serving::LazyServing;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::steer::{self, Latencies};
 use holdfast_types::id::{AgentId, ServiceId};
@@ -49,7 +49,7 @@ pub(crate) fn names_of_service(
         false => NameAnswers::new(own, sets.into()),
     };
     let served = if refused { &[][..] } else { served };
-    let serving = || Arc::new(Serving::of(spec, &state.selection, served, &state.hosts));
+    let serving = || LazyServing::of(spec, &state.selection, served, &state.hosts);
     let serving = (data.logic_version >= EXTERNAL_SERVICES).then(serving);
     let own = with_terms(NameTerms { refused, lease, flattened, serving, ..terms.clone() }, sets);
     let mut names = Vec::from([(spec.dns.name.clone(), own)]);
