@@ -24,6 +24,7 @@ pub mod host_names;
 pub mod input;
 pub mod latency;
 pub mod observation;
+pub mod opinions;
 pub mod outages;
 pub mod overrides;
 pub mod pauses;

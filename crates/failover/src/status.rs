@@ -14,9 +14,10 @@ use serde::{Deserialize, Serialize};
 use crate::decision::{Selection, Step};
 use crate::flapping::Flaps;
 use crate::host_names::Hosts;
+use crate::opinions::CountedOpinions;
 use crate::placement::Guidance;
 use crate::propagation::Convergence;
-use crate::quorum::{Evidence, Tally, Verdict};
+use crate::quorum::{Tally, Verdict};
 use crate::region_health::{RegionSight, sights};
 use crate::registration::{EndpointLease, without_leased};
 use crate::reroute::Rerouting;
@@ -39,7 +40,7 @@ pub struct CheckStatus {
     /// Count of the opinions.
     pub tally: Arc<Tally>,
     /// Opinions of the observers.
-    pub opinions: Vec<Evidence>,
+    pub opinions: CountedOpinions,
     /// Observers that have signed their opinion of down.
     pub signed_by: Vec<AgentId>,
     /// Comparison with the endpoint's health, for a shadow check.
@@ -154,10 +155,8 @@ impl ServiceStatus {
             declared.any(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
         };
         let probed = endpoint.checks.iter().filter(is_probed);
-        sights(
-            self.spec.failures_needed(),
-            probed.map(|check| (&*check.tally, &check.opinions[..])),
-        )
+        let probed: Vec<_> = probed.map(|check| (&*check.tally, check.opinions.to_vec())).collect();
+        sights(self.spec.failures_needed(), probed.iter().map(|(tally, all)| (*tally, &all[..])))
     }
 
     /// Returns the time until which an endpoint is flapping, which may be past.

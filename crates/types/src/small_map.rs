@@ -13,6 +13,8 @@ use core::{fmt, slice};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::sparse::{Empty, Sparse};
+
 /// A sorted map for few entries; adding or removing one moves those behind it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct SmallMap<K, V>(Vec<(K, V)>);
@@ -170,6 +172,33 @@ impl<K: Ord, V> FromIterator<(K, V)> for SmallMap<K, V> {
         let mut exact = Vec::with_capacity(entries.len());
         exact.extend(entries);
         Self(exact)
+    }
+}
+
+impl<K: Clone + PartialEq + 'static, V: Clone + PartialEq + 'static> Empty for SmallMap<K, V> {
+    const EMPTY: &'static Self = &Self(Vec::new());
+}
+
+impl<'a, K, V> IntoIterator for &'a Sparse<SmallMap<K, V>>
+where
+    K: Clone + PartialEq + 'static,
+    V: Clone + PartialEq + 'static,
+{
+    type Item = (&'a K, &'a V);
+    type IntoIter = EntryParts<'a, K, V, (&'a K, &'a V)>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
+    }
+}
+
+impl<K, V> FromIterator<(K, V)> for Sparse<SmallMap<K, V>>
+where
+    K: Clone + Ord + 'static,
+    V: Clone + PartialEq + 'static,
+{
+    fn from_iter<I: IntoIterator<Item = (K, V)>>(entries: I) -> Self {
+        Self::from(SmallMap::from_iter(entries))
     }
 }
 

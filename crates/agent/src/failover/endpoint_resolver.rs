@@ -112,7 +112,7 @@ fn is_fit(view: &View, status: &ServiceStatus, name: &DnsName, agent: AgentId) -
         endpoints.filter_map(|(_, one)| status.endpoints.iter().find(|it| it.endpoint == one.name));
     let checks = judged.filter(|one| one.verdict == Verdict::Up).flat_map(|one| &one.checks);
     let required = checks.filter(|check| status.spec.is_required(&check.check));
-    let mut opinions = required.flat_map(|check| &check.opinions);
+    let mut opinions = required.flat_map(|check| check.opinions.iter());
     view.agents.get(&agent).is_some_and(|known| known.observer && known.heard.is_some())
         && !opinions.any(|one| one.agent == agent && one.state == ObserverState::Down)
 }

@@ -286,7 +286,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             stale: true,
             partial: false,
         }),
-        opinions: vec![],
+        opinions: Default::default(),
         signed_by: vec![],
         comparison: None,
     };

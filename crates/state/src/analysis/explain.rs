@@ -358,10 +358,10 @@ fn check_reason(view: &View, check: &CheckStatus, now: Timestamp) -> Reason {
             region.up,
             region.observers
         );
-        let voices = check.opinions.iter().filter(|opinion| opinion.region == region.region);
+        let voices = check.opinions.iter().filter(|opinion| *opinion.region == region.region);
         Reason::new("region", region.vote.label(), text).with(voices.map(|opinion| {
             let is_signed = check.signed_by.contains(&opinion.agent);
-            signed(opinion_reason(view, opinion, now), is_signed)
+            signed(opinion_reason(view, &opinion.into(), now), is_signed)
         }))
     });
     Reason::new("quorum", check.verdict.label(), text).with(regions)

@@ -71,7 +71,7 @@ fn abstention(view: &View, key: &AlertKey, check: &str) -> Option<String> {
     let service = view.services.get(&key.service()?)?;
     service.endpoints.iter().find_map(|endpoint| {
         let status = endpoint.checks.iter().find(|it| it.check.as_str() == check)?;
-        let why = status.opinions.iter().find_map(|opinion| opinion.abstention.as_ref())?;
+        let why = status.opinions.iter().find_map(|opinion| opinion.abstention)?;
         Some(format!("check {check} of {} cannot be evaluated: {why}", endpoint.endpoint))
     })
 }
@@ -93,7 +93,7 @@ pub(super) fn usual_failure(spec: &Service, check: &CheckStatus) -> Option<Strin
     // The detail of a transaction's failure names its step.
     let mut named = spec.checks.iter().filter(|it| it.name == check.check);
     let has_steps = named.any(|it| matches!(it.kind, CheckKind::Transaction(_)));
-    let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure.as_deref());
+    let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure);
     let usual = failures().max_by_key(|one| failures().filter(|it| it.kind == one.kind).count());
     Some(match usual? {
         Failure { kind: kind @ (FailureKind::Refused | FailureKind::Reset), .. } if !has_steps => {

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use holdfast_failover::combine;
 use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_failover::quorum::{self, Evidence, LOOK_BACK, Verdict};
-use holdfast_types::id::{AgentId, CheckName, EndpointName, ServiceId};
+use holdfast_types::id::{AgentId, CheckName, EndpointName, RegionName, ServiceId};
 use holdfast_types::logic_version::{FLAP_DAMPING, NEVER_UP_ENDPOINTS, VERDICT_PROBE_TIME};
 use holdfast_types::spec::{CheckKind, Service};
 use holdfast_types::time::Timestamp;
@@ -192,18 +192,25 @@ pub(crate) fn probed_at(
     times.pop().map(|at| at.clamp(now.before(LOOK_BACK), now))
 }
 
+/// Returns the region in which an opinion counts; `None` if it is void, or not of an observer.
+pub(crate) fn counted_region<'a>(
+    agents: &'a BTreeMap<AgentId, AgentState>,
+    agent: AgentId,
+    opinion: &OpinionState,
+) -> Option<&'a RegionName> {
+    let state = agents.get(&agent)?;
+    (state.agent.observer && !opinion.is_void(state.void_through)).then_some(&state.agent.region)
+}
+
 /// Returns the opinions of the configured observers that have one.
 pub(crate) fn evidence_of(
     check: &CheckState,
     agents: &BTreeMap<AgentId, AgentState>,
 ) -> Vec<Evidence> {
     let evidence = |(agent, opinion): (&AgentId, &OpinionState)| {
-        let state = agents
-            .get(agent)
-            .filter(|state| state.agent.observer && !opinion.is_void(state.void_through))?;
         Some(Evidence {
             agent: *agent,
-            region: state.agent.region.clone(),
+            region: counted_region(agents, *agent, opinion)?.clone(),
             boot: opinion.boot,
             sequence: opinion.sequence,
             state: opinion.state,

@@ -12,14 +12,7 @@ use holdfast_types::id::{AgentId, BootId, CheckName, EndpointName, ServiceId};
 
 use super::sweeps::{Sweep, SweepScope};
 use crate::pipeline::ApplyContext;
-use crate::{AgentState, OpinionState, ServiceState, State};
-
-impl OpinionState {
-    /// Returns `true` if the opinion came with or before an observer's `void_through`.
-    pub(crate) fn is_void(&self, through: Option<(BootId, u64)>) -> bool {
-        Some((self.boot, self.sequence)) <= through
-    }
-}
+use crate::{AgentState, ServiceState, State};
 
 impl AgentState {
     /// Returns the boot and number of the agent's last report.

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use holdfast_failover::observation::Report;
 use holdfast_failover::quorum::Evidence;
 use holdfast_failover::vote_signature::{SignedVote, SignedVotes};
+use holdfast_types::id::{AgentId, RegionName};
 use holdfast_types::logic_version::SIGNED_VOTES;
 
 use crate::log::event::Event;
@@ -40,17 +41,15 @@ impl State {
     }
 }
 
-/// Returns the signed ones among these opinions on a check.
+/// Returns the signature of an observer's opinion on a check.
 ///
 /// A vote that was signed in another region than its observer has now is left out.
-pub(crate) fn signed_among<'a>(
+pub(crate) fn signature_of<'a>(
     check: &'a CheckState,
-    evidence: &'a [Evidence],
-) -> impl Iterator<Item = &'a Arc<SignedVote>> {
-    evidence.iter().filter_map(move |one| {
-        let vote = check.opinions.get(&one.agent)?.vote.as_ref()?;
-        (vote.ballot.region == one.region).then_some(vote)
-    })
+    agent: AgentId,
+    region: &RegionName,
+) -> Option<&'a Arc<SignedVote>> {
+    check.opinions.get(&agent)?.vote.as_ref().filter(|vote| vote.ballot.region == *region)
 }
 
 /// Returns the signatures for the record of a verdict of down; `None` if no vote is signed.
@@ -59,6 +58,7 @@ pub(super) fn signed_votes(
     evidence: &[Evidence],
     needed: impl FnOnce() -> u32,
 ) -> Option<SignedVotes> {
-    let votes: Vec<Arc<SignedVote>> = signed_among(check, evidence).cloned().collect();
+    let signed = evidence.iter().filter_map(|one| signature_of(check, one.agent, &one.region));
+    let votes: Vec<Arc<SignedVote>> = signed.cloned().collect();
     (!votes.is_empty()).then(|| SignedVotes { needed: needed(), votes })
 }

@@ -14,7 +14,9 @@ use core::time::Duration;
 use holdfast_failover::decision::{Selection, Step};
 use holdfast_failover::flapping::Flaps;
 use holdfast_failover::host_names::Hosts;
-use holdfast_failover::observation::{ObserverState, Target};
+use holdfast_failover::observation::Target;
+pub use holdfast_failover::opinions::OpinionState;
+use holdfast_failover::opinions::Opinions;
 use holdfast_failover::outages::Outages;
 use holdfast_failover::overrides::{Override, Pause};
 use holdfast_failover::pauses::Pauses;
@@ -24,7 +26,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::registration::RegistrationLeases;
 use holdfast_failover::removals::Removals;
 use holdfast_failover::reroute::Rerouting;
-use holdfast_failover::sample::{Abstention, EndpointRole, Failure};
+use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::selection::{Automatic, Blocked, Departures};
 use holdfast_failover::shadow::ShadowComparison;
 use holdfast_failover::status::Agent;
@@ -401,38 +403,9 @@ pub struct CheckState {
     /// Verdict that follows from the opinions; the last one if too few are fresh.
     pub verdict: Verdict,
     /// Opinions by observer; a heartbeat check has none.
-    pub opinions: SmallMap<AgentId, OpinionState>,
+    pub opinions: Opinions,
     /// Comparison with the endpoint's health, for a shadow check.
     pub comparison: Option<Box<ShadowComparison>>,
-}
-
-/// Opinion of one observer on a check.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct OpinionState {
-    /// The opinion.
-    pub state: ObserverState,
-    /// Last failure; present if the opinion is down.
-    pub failure: Option<Box<Failure>>,
-    /// Time of the first probe in the run that led to the opinion, by the observer's clock.
-    pub since: Timestamp,
-    /// Latency band of the endpoint ([`holdfast_failover::latency::band`]).
-    pub band: u8,
-    /// Number of the report that brought the opinion.
-    pub sequence: u64,
-    /// Boot of the observer at that report.
-    pub boot: BootId,
-    /// Time at which the opinion entered the log.
-    pub recorded_at: Timestamp,
-    /// Reason why the observer cannot judge; present if it tried without result.
-    pub abstention: Option<Box<Abstention>>,
-    /// Latency in microseconds; absent in opinions from before logic version 12.
-    pub latency_us: Option<u32>,
-    /// The observer's latest signature of this opinion; only one of down has any.
-    pub vote: Option<Arc<holdfast_failover::vote_signature::SignedVote>>,
-    /// Role of the endpoint, if the opinion is up and the check reports roles.
-    pub role: Option<EndpointRole>,
-    /// Start of the drill's fault under which the observer finds the check down.
-    pub drill_fault: Option<Timestamp>,
 }
 
 impl Snapshot {

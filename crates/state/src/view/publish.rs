@@ -29,7 +29,8 @@ use holdfast_types::zone::signing::ZoneKey;
 
 use self::zone_names::{answers_at, refuse_missing, static_names};
 use crate::failover::observers::Observers;
-use crate::failover::verdicts::{evidence_of, is_heartbeat};
+use crate::failover::verdicts::is_heartbeat;
+use crate::failover::vote_signatures::signature_of;
 use crate::store::index::zone_records::ZoneRecords;
 use crate::store::index::{self, Index, have_same_names};
 use crate::view::{CopyStatus, Dynamic, View};
@@ -543,9 +544,10 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
             .checks
             .iter()
             .map(|(check, state_of_check)| {
-                let opinions = evidence_of(state_of_check, &data.agents);
-                let signed =
-                    crate::failover::vote_signatures::signed_among(state_of_check, &opinions);
+                let opinions = common.counted(&state_of_check.opinions, &data.agents);
+                let signed = opinions
+                    .iter()
+                    .filter_map(|one| signature_of(state_of_check, one.agent, one.region));
                 let signed_by = signed.map(|vote| vote.ballot.agent).collect();
                 let tally = observers.tally(&state.spec, state_of_check);
                 CheckStatus {

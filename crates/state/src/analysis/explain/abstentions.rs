@@ -47,7 +47,7 @@ pub struct AbstainingObserver {
 /// `None` means that one can, or that none has tried.
 fn nobody_judges(check: &CheckStatus) -> Option<&Abstention> {
     let judged = check.opinions.iter().any(|opinion| opinion.state != ObserverState::Unknown);
-    check.opinions.iter().find_map(|opinion| opinion.abstention.as_deref()).filter(|_| !judged)
+    check.opinions.iter().find_map(|opinion| opinion.abstention).filter(|_| !judged)
 }
 
 /// Returns the required and advisory checks of a service that no observer can judge.
@@ -76,8 +76,8 @@ pub fn troubled(view: &View) -> Vec<AbstainingObserver> {
     let mut found: BTreeMap<(AgentId, AbstentionKind), AbstainingObserver> = BTreeMap::new();
     let endpoints = view.services.iter().flat_map(|(_, status)| &status.endpoints);
     let judged = endpoints.flat_map(|e| &e.checks).filter(|check| nobody_judges(check).is_none());
-    for opinion in judged.flat_map(|check| &check.opinions) {
-        let Some(why) = opinion.abstention.as_deref() else { continue };
+    for opinion in judged.flat_map(|check| check.opinions.iter()) {
+        let Some(why) = opinion.abstention else { continue };
         let agent = opinion.agent;
         let first = || AbstainingObserver { agent, why: why.clone(), checks: 0 };
         found.entry((agent, why.kind)).or_insert_with(first).checks += 1;

@@ -191,9 +191,14 @@ fn a_lasting_opinion_has_its_latest_signature() {
 }
 
 #[test]
-fn published_opinions_have_no_spare_capacity() {
-    let view = group(SIGNED_VOTES).view();
+fn published_opinions_are_the_evidence_of_the_state() {
+    let mut state = group(SIGNED_VOTES);
+    let view = state.view();
     let status = view.services.get(&service().id).expect("declared");
-    let opinions = &status.endpoints[1].checks[0].opinions;
+    let (endpoint, data) = (&status.endpoints[1], state.snapshot());
+    let stored = &data.services.get(&service().id).expect("declared").endpoints[&endpoint.endpoint];
+    let check = &stored.checks[&endpoint.checks[0].check];
+    let opinions = crate::failover::verdicts::evidence_of(check, &data.agents);
+    assert_eq!(endpoint.checks[0].opinions.to_vec(), opinions);
     assert_eq!((opinions.len(), opinions.capacity()), (3, 3));
 }

@@ -5,13 +5,19 @@
 //! equal values are not always the same allocation.
 
 use alloc::borrow::ToOwned;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::Step;
+use holdfast_failover::opinions::{CountedOpinions, Opinions};
 use holdfast_failover::placement::Guidance;
 use holdfast_failover::quorum::Tally;
 use holdfast_failover::reroute::Rerouting;
+use holdfast_types::id::{AgentId, RegionName};
+
+use crate::AgentState;
+use crate::failover::verdicts::counted_region;
 
 /// Number of values of each type that are remembered.
 const REMEMBERED: usize = 8;
@@ -23,6 +29,20 @@ pub(super) struct Common {
     pub(super) steps: Vec<Arc<[Step]>>,
     pub(super) guidance: Vec<Arc<Guidance>>,
     pub(super) rerouting: Vec<Arc<Rerouting>>,
+    regions: Vec<Arc<[Option<RegionName>]>>,
+}
+
+impl Common {
+    /// Returns the opinions that count, without copying any.
+    pub(super) fn counted(
+        &mut self,
+        all: &Opinions,
+        agents: &BTreeMap<AgentId, AgentState>,
+    ) -> CountedOpinions {
+        let regions = all.iter().map(|(agent, one)| counted_region(agents, *agent, one).cloned());
+        let regions: Vec<Option<RegionName>> = regions.collect();
+        CountedOpinions::new(all.clone(), intern(&mut self.regions, &regions[..]))
+    }
 }
 
 /// Returns the recent value that equals `value`, or else a copy, which becomes a recent value.

@@ -215,7 +215,7 @@ fn check_status(service: &ServiceStatus, status: &CheckStatus) -> pb::CheckStatu
         check: status.check.to_string(),
         verdict: status.verdict.to_proto(),
         tally: Some(tally(&status.tally)),
-        opinions: list(&status.opinions),
+        opinions: list(&status.opinions.to_vec()),
         effect: effect.unwrap_or_default().to_proto(),
         comparison: status.comparison.as_deref().map(Convert::to_proto),
     }
