@@ -191,11 +191,6 @@ impl Sampler {
         self.burst.get_or_insert(Burst { left, passes: 0, failures: 0 });
     }
 
-    /// Ends a burst that has nothing left to confirm.
-    pub fn end_burst(&mut self) {
-        self.burst = None;
-    }
-
     /// Returns `true` while a burst is under way.
     pub fn is_bursting(&self) -> bool {
         self.burst.is_some()

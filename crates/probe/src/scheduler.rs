@@ -96,7 +96,6 @@ impl ConfirmHandle {
 
     /// Asks for a burst on each of `targets`: probes at the confirm gap until a run decides, at most the larger of
     /// `rise` and `fall`. Unknown targets are ignored, and so is asking again while a burst is under way.
-    /// A failure of a target that is proven to be down ends its burst.
     pub fn confirm(&self, targets: &[Target]) {
         let mut wanted = self.0.targets.lock().unwrap_or_else(PoisonError::into_inner);
         for target in targets {

@@ -331,9 +331,6 @@ impl Slot {
         if let Some(state) = recorded.changed {
             self.down = state == ObserverState::Down;
         }
-        if self.down && self.is_proven() && matches!(sample.finding, Finding::Fail(_)) {
-            self.sampler.end_burst();
-        }
         self.lane = self.lane_after(sample);
         if self.steers || self.thresholds.is_some() {
             let thresholds = self.thresholds.as_deref().map(Vec::as_slice);

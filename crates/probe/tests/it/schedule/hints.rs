@@ -71,20 +71,3 @@ async fn one_connection_is_watched_while_a_check_asks_for_it_and_passes() {
     sleep(ms(1)).await;
     assert_eq!(watches(&stage), 0);
 }
-
-#[tokio::test(start_paused = true)]
-async fn a_burst_ends_with_a_down_and_a_late_request_costs_one_probe() {
-    let stage = watching(1, true).await;
-    crash(&stage);
-    stage.digest.suspected().await;
-    let suspects = stage.digest.take_suspects();
-    for want in [3, 4] {
-        stage.confirm.confirm(&suspects);
-        sleep(2 * SECOND).await;
-        assert_eq!((stage.count(ObserverState::Down), stage.script.count()), (1, want));
-    }
-    stage.script.set("a", Does::Pass);
-    stage.confirm.confirm(&suspects);
-    sleep(SECOND).await;
-    assert_eq!(stage.count(ObserverState::Up), 1, "a stale down is still corrected");
-}
