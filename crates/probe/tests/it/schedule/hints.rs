@@ -71,3 +71,17 @@ async fn one_connection_is_watched_while_a_check_asks_for_it_and_passes() {
     sleep(ms(1)).await;
     assert_eq!(watches(&stage), 0);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_burst_corrects_a_down_although_its_first_probe_fails() {
+    let stage = watching(1, false).await;
+    stage.script.set("a", Does::Refuse);
+    sleep(2 * INTERVAL).await;
+    after_a_probe(&stage).await;
+    stage.confirm.confirm(&[target("s0", "a")]);
+    sleep(ms(100)).await;
+    assert_eq!((stage.count(ObserverState::Down), stage.script.count()), (1, 1));
+    stage.script.set("a", Does::Pass);
+    sleep(SECOND).await;
+    assert_eq!(stage.count(ObserverState::Up), 1);
+}
