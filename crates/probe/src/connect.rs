@@ -221,7 +221,8 @@ fn is_established(begun: &std::net::TcpStream) -> io::Result<bool> {
     if poll(&mut sockets, Some(&Timespec { tv_sec: 0, tv_nsec: 0 })) != Ok(1) {
         return Ok(false);
     }
-    if sockets[0].revents() == PollFlags::OUT {
+    // Linux adds `ERR` after a failed handshake. POSIX promises only that the socket is writable.
+    if cfg!(target_os = "linux") && sockets[0].revents() == PollFlags::OUT {
         return Ok(true);
     }
     begun.take_error()?.map_or(Ok(false), Err)
