@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use holdfast_failover::observation::Target;
+use holdfast_types::stored::{self, LOGIC_VERSION};
 use tokio::io::AsyncReadExt as _;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
@@ -48,7 +49,8 @@ impl Reconnects {
         if !line.closed().await || !origin.has_keep_alive && origin.at.elapsed() < MIN_IDLE {
             return false;
         }
-        let (closed_at, latest) = (Instant::now(), self.0.entry(&origin.address));
+        let key = stored::encode(&origin.address.to_string(), LOGIC_VERSION);
+        let (closed_at, latest) = (Instant::now(), self.0.entry(key));
         let mut latest = latest.lock().await;
         if let Some((_, failed)) = (*latest).filter(|(ended, _)| *ended >= closed_at) {
             return failed;

@@ -58,14 +58,7 @@ impl ProbeIdentity {
         let names = (target.service.namespace(), sends_service_name.then_some(service));
         let destination = (address, port, probe, needs_ipv4);
         let timing = (interval, timeout, fall, confirm);
-        let Encoded { bytes, version, beyond, lost, .. } =
-            stored::encode(&(names, destination, kind, timing), LOGIC_VERSION);
-        // Probes that differ in a part that the bytes lack would look identical.
-        if beyond || lost {
-            return None;
-        }
-        let hash: [u8; 32] =
-            Sha256::new().chain_update(version.to_be_bytes()).chain_update(bytes).finalize().into();
+        let hash = hash_of(stored::encode(&(names, destination, kind, timing), LOGIC_VERSION))?;
         Some(Self(std::array::from_fn(|place| hash[place])))
     }
 
@@ -73,4 +66,15 @@ impl ProbeIdentity {
     pub(crate) fn seed(self) -> u64 {
         u64::from_be_bytes(std::array::from_fn(|place| self.0[place]))
     }
+}
+
+/// Hashes the stored encoding of a value; `None` if the bytes lack a part of it.
+///
+/// Values that differ only in such a part would look identical.
+pub(crate) fn hash_of(encoded: Encoded) -> Option<[u8; 32]> {
+    let Encoded { bytes, version, beyond, lost, .. } = encoded;
+    if beyond || lost {
+        return None;
+    }
+    Some(Sha256::new().chain_update(version.to_be_bytes()).chain_update(bytes).finalize().into())
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use holdfast_failover::sample::{FailureKind, Phase};
 use holdfast_types::spec::DomainCheck;
+use holdfast_types::stored::{self, LOGIC_VERSION};
 use holdfast_types::{DnsName, Timestamp};
 use hyper::{Method, StatusCode};
 use serde_json::Value;
@@ -91,7 +92,7 @@ async fn document(
     check: &DomainCheck,
     url: &str,
 ) -> Step<Arc<Document>> {
-    let entry = course.net.rdap.entry(&(url, &check.tls));
+    let entry = course.net.rdap.entry(stored::encode(&(url, &check.tls), LOGIC_VERSION));
     course.trace.depend_on(Some(SERVER));
     let mut cached = entry.lock().await;
     course.trace.depend_on(None);

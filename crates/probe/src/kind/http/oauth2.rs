@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use holdfast_failover::sample::FailureKind;
 use holdfast_types::spec::{OAuth2, TlsOptions};
+use holdfast_types::stored::{self, LOGIC_VERSION};
 use hyper::Method;
 use hyper::header::HeaderValue;
 use serde_json::Value;
@@ -49,7 +50,7 @@ impl Bearer {
         tls: Option<&TlsOptions>,
     ) -> Step<Self> {
         let ca_pem = tls.and_then(|tls| tls.ca_pem.as_ref());
-        let slot = course.net.tokens.entry(&(credentials, ca_pem));
+        let slot = course.net.tokens.entry(stored::encode(&(credentials, ca_pem), LOGIC_VERSION));
         let began = course.trace.elapsed();
         course.trace.redaction().add(credentials.client_secret.as_bytes());
         course.trace.depend_on(Some(SERVER));
