@@ -107,20 +107,25 @@ impl ProbeQueue {
         let has_moved = self.vantage != vantage;
         self.vantage = vantage;
         let known = std::mem::replace(&mut self.services, services.clone());
-        // What was deleted and declared alike is declared anew: its checks have other marks.
-        let declared =
-            |status: Option<&Arc<ServiceStatus>>| status.map(|s| (s.revision, s.spec.clone()));
-        let differences = known.differences(services);
-        let (gone, renewed): (Vec<_>, Vec<_>) = differences
-            .filter(|(_, old, new)| declared(*old) != declared(*new))
-            .partition(|(_, _, new)| new.is_none());
-        for (id, old, _) in gone {
+        let (mut gone, mut renewed) = (Vec::new(), Vec::new());
+        for (id, old, new) in known.differences(services).unshared() {
+            match (old, new) {
+                // What was deleted and declared alike is declared anew: its checks have other marks.
+                (Some(old), Some(new)) if old.revision == new.revision && old.spec == new.spec => {
+                    if !Arc::ptr_eq(&old.spec, &new.spec) {
+                        self.rebind(&new.spec);
+                    }
+                }
+                (_, Some(new)) => renewed.push((id, old, new)),
+                (_, None) => gone.push((id, old)),
+            }
+        }
+        for (id, old) in gone {
             self.refused.remove(id);
             let targets = old.into_iter().flat_map(|old| targets_of(old).into_keys());
             targets.for_each(|target| self.remove(&target, &mut changes));
         }
         for (id, old, new) in renewed {
-            let Some(new) = new else { continue };
             self.renew(id, old.map(AsRef::as_ref), new, &mut changes);
         }
         if has_moved {
@@ -130,6 +135,22 @@ impl ProbeQueue {
         }
         self.retry_refused(&mut changes);
         changes
+    }
+
+    /// Points a service's targets at an equal copy of its declaration, such as a snapshot brings.
+    fn rebind(&mut self, service: &Arc<Service>) {
+        for (_, endpoint) in service.endpoints() {
+            for check in &service.checks {
+                let target = Target {
+                    service: service.id.clone(),
+                    endpoint: endpoint.name.clone(),
+                    check: check.name.clone(),
+                };
+                if let Some(slot) = self.id_of(&target).and_then(|id| self.slots.get_mut(&id)) {
+                    Arc::make_mut(&mut slot.spec).check.rebind(service);
+                }
+            }
+        }
     }
 
     /// Moves all grids to this agent's turn, if the observers have changed or the wall clock has stepped.

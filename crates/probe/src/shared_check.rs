@@ -22,6 +22,13 @@ impl SharedCheck {
     pub(crate) fn all_of(service: &Arc<Service>) -> impl Iterator<Item = Self> {
         (0..service.checks.len()).map(move |index| Self(Source::Declared(service.clone(), index)))
     }
+
+    /// Borrows from another copy of the same declaration, so that the former one can be freed.
+    pub(crate) fn rebind(&mut self, copy: &Arc<Service>) {
+        if let Source::Declared(service, _) = &mut self.0 {
+            *service = Arc::clone(copy);
+        }
+    }
 }
 
 impl From<Check> for SharedCheck {

@@ -145,28 +145,34 @@ impl<'a, K, V> Differences<'a, K, V> {
     }
 }
 
+impl<'a, K: Ord, V> Differences<'a, K, V> {
+    /// Also yields the equal values in nodes that the maps do not share, and compares no values.
+    pub fn unshared(mut self) -> impl Iterator<Item = Difference<'a, K, V>> {
+        core::iter::from_fn(move || self.next_unshared())
+    }
+
+    fn next_unshared(&mut self) -> Option<Difference<'a, K, V>> {
+        if self.old.entries.is_empty() || self.new.entries.is_empty() {
+            self.open_nodes();
+        }
+        let order = match (self.old.entries.first(), self.new.entries.first()) {
+            (None, None) => return None,
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+            (Some((old, _)), Some((new, _))) => old.cmp(new),
+        };
+        let old = if order.is_le() { self.old.take_entry() } else { None };
+        let new = if order.is_ge() { self.new.take_entry() } else { None };
+        let (key, _) = old.or(new)?;
+        Some((key, old.map(|(_, value)| value), new.map(|(_, value)| value)))
+    }
+}
+
 impl<'a, K: Ord, V: PartialEq> Iterator for Differences<'a, K, V> {
     type Item = Difference<'a, K, V>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if self.old.entries.is_empty() || self.new.entries.is_empty() {
-                self.open_nodes();
-            }
-            let order = match (self.old.entries.first(), self.new.entries.first()) {
-                (None, None) => return None,
-                (Some(_), None) => Ordering::Less,
-                (None, Some(_)) => Ordering::Greater,
-                (Some((old, _)), Some((new, _))) => old.cmp(new),
-            };
-            let old = if order.is_le() { self.old.take_entry() } else { None };
-            let new = if order.is_ge() { self.new.take_entry() } else { None };
-            let (key, _) = old.or(new)?;
-            let (old, new) = (old.map(|(_, value)| value), new.map(|(_, value)| value));
-            if old != new {
-                return Some((key, old, new));
-            }
-        }
+        core::iter::from_fn(|| self.next_unshared()).find(|(_, old, new)| old != new)
     }
 }
 

@@ -86,3 +86,18 @@ async fn probes_borrow_their_check_from_the_view_until_they_change_it() {
     changed.rise += 1;
     assert_eq!(*changed, Check { rise: declared.rise + 1, ..declared.clone() });
 }
+
+#[tokio::test(start_paused = true)]
+async fn an_equal_view_frees_the_former_declarations_and_keeps_the_results() {
+    let stage = Stage::of(&[one()]);
+    sleep(3 * SECOND).await;
+    let former =
+        Arc::downgrade(&stage.view.borrow().services.get(&a().service).expect("declared").spec);
+    assert_eq!(stage.digest.take_changes().len(), 1);
+    stage.view.send_replace(Arc::new(view(&[one()])));
+    sleep(3 * SECOND).await;
+    stage.script.forget();
+    assert_eq!(former.strong_count(), 0);
+    assert_eq!(stage.state(&a()), Some(ObserverState::Up));
+    assert!(stage.digest.take_changes().is_empty());
+}
