@@ -25,46 +25,53 @@ pub(crate) struct ObserverPhase {
     pub(crate) origin: Timestamp,
 }
 
+/// What the grids of all targets of an agent have in common.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct GridBase {
+    pub(crate) origin: Instant,
+    /// Absent unless the group has admitted this agent as an observer.
+    pub(crate) turn: Option<ObserverPhase>,
+}
+
+/// The numbers from which the phase and the jitter of a target are derived.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Seeds {
+    /// For the jitter, and for the phase of an agent without a turn.
+    own: u64,
+    /// For the phase from which all observers count their turns.
+    spread: u64,
+}
+
+impl Seeds {
+    pub(crate) fn of(target: &Target, agent: &AgentName) -> Self {
+        Self { own: seed(target, agent), spread: Stagger::spread(target) }
+    }
+
+    /// The seeds of all targets that share a grid.
+    pub(crate) fn shared(seed: u64) -> Self {
+        Self { own: seed, spread: seed }
+    }
+}
+
 /// The grid of one target's probes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Cadence {
     origin: Instant,
-    seed: u64,
+    turn: Option<ObserverPhase>,
+    seeds: Seeds,
     interval: Duration,
-    /// The turn, with the spread of the target.
-    turn: Option<(ObserverPhase, u64)>,
-    /// Replaces the seed and the spread on a grid that targets share.
-    shared_seed: Option<u64>,
 }
 
 impl Cadence {
-    pub(crate) fn new(origin: Instant, seed: u64, interval: Duration) -> Self {
-        let interval = interval.max(Duration::from_millis(1));
-        Self { origin, seed, interval, turn: None, shared_seed: None }
-    }
-
-    pub(crate) fn retuned(self, interval: Duration) -> Self {
-        Self { interval: interval.max(Duration::from_millis(1)), ..self }
-    }
-
-    /// The same rate, on the grid of all targets with this seed.
-    pub(crate) fn shared(self, shared_seed: Option<u64>) -> Self {
-        Self { shared_seed, ..self }
-    }
-
-    fn grid_seed(&self) -> u64 {
-        self.shared_seed.unwrap_or(self.seed)
-    }
-
-    /// The same rate, at this agent's turn for the target.
-    pub(crate) fn in_turn(self, turn: Option<ObserverPhase>, target: &Target) -> Self {
-        Self { turn: turn.map(|turn| (turn, Stagger::spread(target))), ..self }
+    pub(crate) fn new(base: GridBase, seeds: Seeds, interval: Duration) -> Self {
+        let GridBase { origin, turn } = base;
+        Self { origin, turn, seeds, interval: interval.max(Duration::from_millis(1)) }
     }
 
     /// The time from the origin to the first point of the grid.
     fn phase(&self) -> Duration {
-        let Some((turn, spread)) = self.turn else { return part(self.grid_seed(), self.interval) };
-        let spread = self.shared_seed.unwrap_or(spread);
+        let Seeds { own, spread } = self.seeds;
+        let Some(turn) = self.turn else { return part(own, self.interval) };
         let past = part(nanos(Duration::from_millis(turn.origin.0)), self.interval);
         let phase = turn.stagger.phase(spread, self.interval) + self.interval - past;
         part(nanos(phase), self.interval)
@@ -72,7 +79,7 @@ impl Cadence {
 
     /// When the first probe of a target is due that is known since `now`.
     pub(crate) fn first(&self, now: Instant) -> Instant {
-        now + part(self.seed, self.interval.min(FIRST_WITHIN))
+        now + part(self.seeds.own, self.interval.min(FIRST_WITHIN))
     }
 
     /// The first point of the grid after `now`.
@@ -81,8 +88,7 @@ impl Cadence {
         let elapsed = now.saturating_duration_since(self.origin);
         let interval = nanos(self.interval);
         let turn = elapsed.checked_sub(phase).map_or(0, |past| nanos(past) / interval + 1);
-        let jitter =
-            Duration::from_nanos(mix(self.grid_seed() ^ turn) % (interval / JITTER).max(1));
+        let jitter = Duration::from_nanos(mix(self.seeds.own ^ turn) % (interval / JITTER).max(1));
         self.origin + phase + Duration::from_nanos(interval.saturating_mul(turn)) + jitter
     }
 
@@ -95,7 +101,7 @@ impl Cadence {
 }
 
 /// A number that follows from target and agent (FNV-1a, then mixed so that close names lie apart).
-pub(crate) fn seed(target: &Target, agent: &AgentName) -> u64 {
+fn seed(target: &Target, agent: &AgentName) -> u64 {
     const BASIS: u64 = 0xcbf2_9ce4_8422_2325;
     const PRIME: u64 = 0x0000_0100_0000_01b3;
     let text = format!("{target}@{agent}");
@@ -135,7 +141,8 @@ mod tests {
     async fn keeps_the_rate_whatever_a_probe_takes() {
         let origin = Instant::now();
         let interval = Duration::from_secs(1);
-        let rhythm = Cadence::new(origin, 12_345_678_901, interval);
+        let rhythm =
+            Cadence::new(GridBase { origin, turn: None }, Seeds::shared(12_345_678_901), interval);
         let mut due = rhythm.first(origin);
         for turn in 1..1000_u32 {
             let finished = due + Duration::from_millis(u64::from(turn % 10) * 99);
@@ -150,7 +157,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn missed_probes_are_left_out() {
         let origin = Instant::now();
-        let rhythm = Cadence::new(origin, 7, Duration::from_secs(1));
+        let rhythm =
+            Cadence::new(GridBase { origin, turn: None }, Seeds::shared(7), Duration::from_secs(1));
         let due = rhythm.after(origin);
         let resumed = due + Duration::from_secs(100);
         let next = rhythm.following(due, resumed);
@@ -171,8 +179,9 @@ mod tests {
             let late = Duration::from_millis(agent.id.0 * agent.id.0 * 777);
             let stagger = Stagger::of(agents.iter(), agent.id).expect("an observer");
             let turn = ObserverPhase { stagger, origin: Timestamp(1_700_000_000_123) + late };
-            let rhythm = Cadence::new(start + late, seed(&target(1), &agent.name), interval);
-            rhythm.in_turn(Some(turn), &target(1)).after(start + interval * 10)
+            let base = GridBase { origin: start + late, turn: Some(turn) };
+            let rhythm = Cadence::new(base, Seeds::of(&target(1), &agent.name), interval);
+            rhythm.after(start + interval * 10)
         });
         probes.sort_unstable();
         for gap in [probes[1] - probes[0], probes[2] - probes[1]] {

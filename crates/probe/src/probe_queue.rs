@@ -16,7 +16,7 @@ use holdfast_types::spec::{CheckKind, Service};
 use holdfast_types::{AgentId, AgentName, RegionName, ServiceId, SharedMap, Timestamp};
 use tokio::time::Instant;
 
-use crate::cadence::{Cadence, ObserverPhase, seed};
+use crate::cadence::{GridBase, ObserverPhase, Seeds};
 use crate::shared_check::SharedCheck;
 use crate::slot::{Slot, TargetSpec};
 
@@ -161,9 +161,10 @@ impl ProbeQueue {
             return;
         }
         self.turn = stagger.map(|stagger| ObserverPhase { stagger, origin });
-        for slot in self.slots.values_mut() {
-            slot.take_turn(self.turn);
-        }
+    }
+
+    pub(crate) fn grid_base(&self) -> GridBase {
+        GridBase { origin: self.origin, turn: self.turn }
     }
 
     /// Has the latency of those services followed that have an objective about it.
@@ -251,11 +252,12 @@ impl ProbeQueue {
 
     /// Adds or changes one target. False if there is no room for it.
     fn place(&mut self, target: Target, asked: TargetSpec, changes: &mut Vec<Change>) -> bool {
+        let base = self.grid_base();
         if let Some(&id) = self.ids.get(&target) {
             let slot = self.slots.get_mut(&id).expect("ids and slots hold the same");
             if slot.asks_the_same(&asked) {
                 if slot.retune(asked) {
-                    self.requeue(id, |slot| slot.reschedule(Instant::now()));
+                    self.requeue(id, |slot| slot.reschedule(Instant::now(), base));
                     changes.push(Change::Retuned(id));
                 }
                 return true;
@@ -267,8 +269,7 @@ impl ProbeQueue {
         }
         let id = SlotId(self.next_id);
         self.next_id += 1;
-        let rhythm = Cadence::new(self.origin, seed(&target, &self.agent), asked.check.interval);
-        let slot = Slot::new(&target, asked, rhythm.in_turn(self.turn, &target));
+        let slot = Slot::new(&target, asked, Seeds::of(&target, &self.agent), base);
         self.queue.insert((slot.due, id));
         self.ids.insert(target, id);
         self.slots.insert(id, Box::new(slot));

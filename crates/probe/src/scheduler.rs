@@ -409,10 +409,11 @@ impl Scheduler {
 
     /// Gives the samples of a round to one of the targets that it served.
     fn record(&mut self, id: SlotId, done: &Done, now: Instant) {
+        let base = self.board.grid_base();
         let Some(slot) = self.board.slot_mut(id) else { return };
         let was_proven = slot.is_proven();
         let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.state());
-        let recorded = slot.record(done, now);
+        let recorded = slot.record(done, now, base);
         let (after, is_proven) = (slot.state(), slot.is_proven());
         // A down can come into doubt until it is proven, and a drill's fault is detected at its start.
         let is_settled = !slot.down || was_proven && is_proven && after.drill_fault.is_none();

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use crate::attempt::{Done, Start};
 use crate::batch;
-use crate::cadence::{Cadence, ObserverPhase};
+use crate::cadence::{Cadence, GridBase, Seeds};
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank, Tenant};
 use crate::connection_watch::WatchGuard;
 use crate::digest::{LatencyHistory, TargetState};
@@ -97,7 +97,7 @@ pub(crate) struct Slot {
     fingerprint: u64,
     sampler: Sampler,
     fault: Option<Box<TargetFault>>,
-    rhythm: Cadence,
+    seeds: Seeds,
     /// True if the service's answers depend on latency.
     pub(crate) steers: bool,
     /// The thresholds of the service's objectives about latency.
@@ -128,8 +128,9 @@ struct Outage {
 }
 
 impl Slot {
-    pub(crate) fn new(target: &Target, asked: TargetSpec, rhythm: Cadence) -> Self {
+    pub(crate) fn new(target: &Target, asked: TargetSpec, seeds: Seeds, base: GridBase) -> Self {
         Self {
+            due: Cadence::new(base, seeds, asked.check.interval).first(Instant::now()),
             sampler: Sampler::new(&asked.check),
             fault: None,
             fingerprint: asked.fingerprint,
@@ -148,10 +149,9 @@ impl Slot {
             in_vain: 0,
             was_turned_away: false,
             is_shown: false,
-            rhythm,
+            seeds,
             steers: false,
             thresholds: None,
-            due: rhythm.first(Instant::now()),
             running: false,
             declared: Arc::new(()),
             down: false,
@@ -176,7 +176,6 @@ impl Slot {
         if changed {
             self.sampler.retune(&asked.check);
             self.fault.iter_mut().for_each(|fault| fault.sampler.retune(&asked.check));
-            self.rhythm = self.rhythm.retuned(asked.check.interval);
             self.fingerprint = asked.fingerprint;
         }
         self.has_light_check = batch::is_light(&asked.check);
@@ -189,7 +188,6 @@ impl Slot {
     pub(crate) fn identify(&mut self, prober: &dyn Prober) {
         if !std::mem::replace(&mut self.is_identified, true) {
             self.identity = prober.identity(&self.spec);
-            self.rhythm = self.rhythm.shared(self.identity.map(ProbeIdentity::seed));
         }
     }
 
@@ -197,9 +195,9 @@ impl Slot {
         self.identity
     }
 
-    /// Probes at this turn, from the probe after the next one on.
-    pub(crate) fn take_turn(&mut self, turn: Option<ObserverPhase>) {
-        self.rhythm = self.rhythm.in_turn(turn, &self.spec.target);
+    fn cadence(&self, base: GridBase) -> Cadence {
+        let seeds = self.identity.map_or(self.seeds, |identity| Seeds::shared(identity.seed()));
+        Cadence::new(base, seeds, self.spec.check.interval)
     }
 
     /// The longest delay of a probe after which its result still counts.
@@ -274,7 +272,7 @@ impl Slot {
     }
 
     /// Records the samples of the round that has ended, and schedules the next one.
-    pub(crate) fn record(&mut self, done: &Done, now: Instant) -> Recorded {
+    pub(crate) fn record(&mut self, done: &Done, now: Instant, base: GridBase) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
         let is_recent = |failed: Instant| now < failed + FAILURE_STANDS;
         let stands = done.turned_away.is_some() && self.failed_at().is_some_and(is_recent);
@@ -301,7 +299,7 @@ impl Slot {
         self.due = match self.sampler.hurry().or(self.pacer().hurry()) {
             _ if self.was_turned_away => now,
             Some(gap) => now.max(done.last_start + gap),
-            None => self.rhythm.following(self.due, now),
+            None => self.cadence(base).following(self.due, now),
         };
         all
     }
@@ -375,8 +373,8 @@ impl Slot {
     }
 
     /// Schedules the next probe again after the times of a waiting slot have changed.
-    pub(crate) fn reschedule(&mut self, now: Instant) {
-        self.due = self.due.min(self.rhythm.after(now));
+    pub(crate) fn reschedule(&mut self, now: Instant, base: GridBase) {
+        self.due = self.due.min(self.cadence(base).after(now));
     }
 }
 
@@ -390,7 +388,7 @@ mod tests {
 
     #[test]
     fn what_exists_for_each_target_is_small() {
-        assert!(size_of::<Slot>() <= 448, "{}", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 376, "{}", size_of::<Slot>());
         assert!(size_of::<ProbeSpec>() <= 176, "{}", size_of::<ProbeSpec>());
     }
 }
