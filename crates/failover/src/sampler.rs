@@ -129,11 +129,11 @@ pub struct Sampler {
     /// Number of abstentions of another kind since that reason.
     otherwise: u8,
     since: Timestamp,
-    latency: Duration,
+    latency: Nanos,
     /// Number of passes since `latency` was set.
     noted_before: u16,
     /// Latencies of the last passes, the newest first.
-    latest: [Duration; 3],
+    latest: [Nanos; 3],
     failure: Option<Arc<Failure>>,
     /// Another failure than `failure`, and how often it came in a row.
     other_failure: Option<Box<(Failure, u8)>>,
@@ -166,9 +166,9 @@ impl Sampler {
             abstention: None,
             otherwise: 0,
             since: Timestamp::default(),
-            latency: Duration::ZERO,
+            latency: Nanos(0),
             noted_before: 0,
-            latest: [Duration::ZERO; 3],
+            latest: [Nanos(0); 3],
             failure: None,
             other_failure: None,
             round_trip: RoundTrip::default(),
@@ -234,7 +234,7 @@ impl Sampler {
         SampledOpinion {
             state: self.state,
             failure: self.failure.as_ref().filter(|_| self.state == ObserverState::Down).cloned(),
-            latency: self.latency,
+            latency: self.latency.get(),
             since: self.since,
             abstention: self.abstention.clone(),
             role: self.role.filter(|_| self.state == ObserverState::Up),
@@ -252,8 +252,8 @@ impl Sampler {
         if self.state != ObserverState::Up || usize::from(self.noted_before) < self.latest.len() {
             return;
         }
-        let (noted, is_held) = (self.latency, self.noted_before < Self::LATENCY_HOLD);
-        let mut latest = self.latest;
+        let (noted, is_held) = (self.latency.get(), self.noted_before < Self::LATENCY_HOLD);
+        let mut latest = self.latest.map(Nanos::get);
         latest.sort_unstable();
         let [least, middle, most] = latest;
         let is_crossed = |&threshold: &Duration| {
@@ -270,7 +270,7 @@ impl Sampler {
             false => self.round_trip.beyond(band(noted)).filter(|new| !is_held && keeps_sides(new)),
         };
         if let Some(new) = new {
-            (self.latency, self.noted_before) = (new, 0);
+            (self.latency, self.noted_before) = (Nanos::of(new), 0);
         }
     }
 
@@ -288,7 +288,7 @@ impl Sampler {
 
     /// Returns the `confirm` gap, if the next probe should begin so soon after the last one began.
     pub fn hurry(&self) -> Option<Duration> {
-        (self.is_deciding() || self.is_bursting()).then_some(self.tuning.confirm)
+        (self.is_deciding() || self.is_bursting()).then_some(self.tuning.confirm.get())
     }
 
     /// Plans the next round of probes.
@@ -296,6 +296,7 @@ impl Sampler {
     /// Nothing is overdue at an endpoint that is down, or that has never answered.
     pub fn plan(&self) -> RoundPlan {
         let Tuning { timeout, confirm, fall, may_overlap, .. } = self.tuning;
+        let (timeout, confirm) = (timeout.get(), confirm.get());
         let alone = RoundPlan::alone(timeout);
         let usual = self.round_trip.usual(timeout).filter(|_| self.state != ObserverState::Down);
         let Some(usual) = usual else { return alone };
@@ -320,7 +321,7 @@ impl Sampler {
         self.follow_role(sample.role);
         self.abstentions = 0;
         self.noted_before = self.noted_before.saturating_add(1);
-        self.latest = [sample.latency, self.latest[0], self.latest[1]];
+        self.latest = [Nanos::of(sample.latency), self.latest[0], self.latest[1]];
         let length = match self.run {
             Run::Passes(n) if n > 0 => n.saturating_add(1),
             Run::Passes(_) | Run::Failures(_) => {
@@ -397,10 +398,24 @@ impl Sampler {
 
     fn settle(&mut self, state: ObserverState, latency: Duration, since: Timestamp) {
         self.state = state;
-        self.latency = latency;
+        self.latency = Nanos::of(latency);
         self.noted_before = 0;
         self.since = since;
         self.abstention = None;
+    }
+}
+
+/// A [`Duration`] in half the space. It saturates at 584 years.
+#[derive(Debug, Clone, Copy)]
+struct Nanos(u64);
+
+impl Nanos {
+    fn of(duration: Duration) -> Self {
+        Self(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX))
+    }
+
+    fn get(self) -> Duration {
+        Duration::from_nanos(self.0)
     }
 }
 
@@ -408,8 +423,8 @@ impl Sampler {
 /// the interval.
 #[derive(Debug, Clone, Copy)]
 struct Tuning {
-    confirm: Duration,
-    timeout: Duration,
+    confirm: Nanos,
+    timeout: Nanos,
     rise: u16,
     fall: u16,
     /// `true` if further probes may join an overdue one.
@@ -420,8 +435,8 @@ impl Tuning {
     fn of(check: &Check) -> Self {
         let interval = check.interval.max(Sampler::MIN_GAP);
         Self {
-            confirm: check.confirm.clamp(Sampler::MIN_GAP, interval),
-            timeout: check.timeout.max(Sampler::MIN_GAP),
+            confirm: Nanos::of(check.confirm.clamp(Sampler::MIN_GAP, interval)),
+            timeout: Nanos::of(check.timeout.max(Sampler::MIN_GAP)),
             rise: check.rise.max(1),
             fall: check.fall.max(1),
             may_overlap: !check.kind.has_side_effects(),

@@ -84,7 +84,7 @@ pub(crate) struct Slot {
     /// The watch on the connection of its last probe, until the next one starts.
     pub(crate) watch: Option<WatchGuard>,
     /// When a watch last moved a probe forward, unless the endpoint has been down since.
-    hinted_at: Option<Instant>,
+    hinted_at: Option<Box<Instant>>,
     /// True until the round that a watch moved forward has ended.
     is_hinted: bool,
     pub(crate) lane: Lane,
@@ -261,9 +261,11 @@ impl Slot {
 
     /// Moves the next probe forward after a hint of a watch, at most once in an interval.
     pub(crate) fn take_hint(&mut self, now: Instant) {
-        let is_recent = self.hinted_at.is_some_and(|at| now < at + self.spec.check.interval);
+        let is_recent =
+            self.hinted_at.as_deref().is_some_and(|at| now < *at + self.spec.check.interval);
         if !is_recent && !self.running && self.pacer().hurry().is_none() {
-            (self.due, self.hinted_at, self.is_hinted) = (self.due.min(now), Some(now), true);
+            (self.due, self.is_hinted) = (self.due.min(now), true);
+            self.hinted_at = Some(Box::new(now));
         }
     }
 
@@ -290,7 +292,7 @@ impl Slot {
         if std::mem::take(&mut self.is_hinted) && self.failed_at().is_some() {
             self.confirm();
         }
-        self.hinted_at = self.hinted_at.filter(|_| !self.down);
+        self.hinted_at.take_if(|_| self.down);
         self.running = false;
         let was_late = done.samples.iter().any(|(sample, _)| is_late(sample));
         let is_open = was_late || self.sampler.hurry().is_some();
@@ -388,7 +390,7 @@ mod tests {
 
     #[test]
     fn what_exists_for_each_target_is_small() {
-        assert!(size_of::<Slot>() <= 376, "{}", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 320, "{}", size_of::<Slot>());
         assert!(size_of::<ProbeSpec>() <= 176, "{}", size_of::<ProbeSpec>());
     }
 }
