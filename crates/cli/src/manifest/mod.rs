@@ -81,7 +81,6 @@ const LARGE_TEXT: usize = 64 << 10;
 
 /// One document.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[expect(clippy::large_enum_variant, reason = "most manifests are of the largest kind")]
 pub(crate) enum Manifest {
     /// `kind: Service`.
     Service(Service),

@@ -84,7 +84,6 @@ impl Entry {
 
 /// A change that is asked of the replicated state.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::large_enum_variant, reason = "commands are short-lived, one for each log entry")]
 pub enum Command {
     /// Creates or replaces a zone; an `if_revision` of 0 means "only create".
     ApplyZone {
