@@ -34,6 +34,11 @@ use crate::monitoring::slos::of_objectives;
 use crate::pipeline::ApplyContext;
 use crate::store::index::weight;
 
+/// Families whose alerts no other alert displaces, even after their end.
+///
+/// The end of `RegionDown` gives the alerts that it inhibited a group wait in which to resolve.
+const NEVER_DISPLACED: &[AlertFamily] = &[AlertFamily::RegionDown];
+
 /// What changed in the entry at hand, and is still to be checked.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Unchecked {
@@ -271,7 +276,7 @@ impl Monitor<'_> {
     /// Makes room for an alert. Returns `false` if all others are heavier.
     ///
     /// The alert about dropped alerts always has room. `RegionDown` begins after the alerts that it
-    /// explains and is no more severe, so it displaces one of its own severity, and is never dropped.
+    /// explains and is no more severe, so it displaces one of its own severity.
     fn make_room(&mut self, key: &AlertKey, alert: &Alert) -> bool {
         if self.data.alerts.len() < Alert::MOST || key.family() == Some(AlertFamily::AlertsDropped)
         {
@@ -279,11 +284,12 @@ impl Monitor<'_> {
         }
         let (index, is_own) = (&self.index.alerts, !key.is_external());
         let pages = self.data.logic_version >= OUTAGE_PAGES;
+        let lightest = index.lightest(if pages { NEVER_DISPLACED } else { &[] });
         // Within their reserve, Holdfast's own alerts outweigh all external ones.
         let reserves = pages
-            && index.ended_count() == 0
+            && lightest.is_none_or(|(is_firing, ..)| *is_firing)
             && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
-        let lightest = if reserves { index.lightest_external() } else { index.lightest(pages) };
+        let lightest = if reserves { index.lightest_external() } else { lightest };
         let is_region = pages && region_of(key).is_some();
         let lightest = lightest.filter(|it| {
             reserves && is_own || is_region && it.1 <= alert.severity || **it < weight(key, alert)
@@ -460,6 +466,20 @@ mod tests {
 
     fn external(number: usize) -> AlertKey {
         AlertKey::new("Outside", &format!("Slow:{number}"))
+    }
+
+    #[test]
+    fn a_full_state_keeps_the_end_of_a_region_outage_and_its_reserve() {
+        let (mut state, region) = (new(), AlertKey::new("RegionDown", "eu"));
+        for number in 2..Alert::MOST {
+            state.put_alert(&external(number), alert(Severity::Error));
+        }
+        let critical = alert(Severity::Critical);
+        state.put_alert(&key(1), alert(Severity::Info));
+        state.put_alert(&region, Alert { ended_at: Some(Timestamp(1)), ..critical.clone() });
+        assert!(Monitor::new(&mut state).make_room(&external(Alert::MOST), &critical));
+        assert!(state.data.alerts.contains_key(&region));
+        assert!(state.data.alerts.contains_key(&key(1)));
     }
 
     #[test]

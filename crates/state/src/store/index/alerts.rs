@@ -5,7 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use holdfast_ops::alert::{Alert, AlertKey, Severity};
+use holdfast_ops::alert::{Alert, AlertFamily, AlertKey, Severity};
 use holdfast_types::id::ServiceId;
 use holdfast_types::time::Timestamp;
 
@@ -46,10 +46,9 @@ impl AlertIndex {
         self.about.keys().filter_map(|part| ServiceId::new(part.strip_prefix("service/")?).ok())
     }
 
-    /// Returns the lightest alert. `spares_regions` leaves out firing alerts that a region is down.
-    pub(crate) fn lightest(&self, spares_regions: bool) -> Option<&Weight> {
-        let is_spared =
-            |(fires, .., key): &Weight| spares_regions && *fires && region_of(key).is_some();
+    /// Returns the lightest alert that is not of these families.
+    pub(crate) fn lightest(&self, spared: &[AlertFamily]) -> Option<&Weight> {
+        let is_spared = |(.., key): &Weight| key.family().is_some_and(|it| spared.contains(&it));
         self.by_weight.iter().filter_map(|all| all.iter().find(|it| !is_spared(it))).min()
     }
 
