@@ -37,7 +37,8 @@ use crate::store::index::weight;
 /// Families whose alerts no other alert displaces, even after their end.
 ///
 /// The end of `RegionDown` gives the alerts that it inhibited a group wait in which to resolve.
-const NEVER_DISPLACED: &[AlertFamily] = &[AlertFamily::RegionDown];
+/// `AlertsDropped` would return at once as a new alert, beyond the limit.
+const NEVER_DISPLACED: &[AlertFamily] = &[AlertFamily::AlertsDropped, AlertFamily::RegionDown];
 
 /// What changed in the entry at hand, and is still to be checked.
 #[derive(Debug, Clone, Default)]
@@ -462,6 +463,18 @@ mod tests {
         state.put_alert(&region, latest);
         assert!(Monitor::new(&mut state).make_room(&key(Alert::MOST), &alert(Severity::Error)));
         assert!(state.data.alerts.contains_key(&region));
+    }
+
+    #[test]
+    fn critical_alerts_do_not_displace_the_alert_about_dropped_ones() {
+        let (mut state, dropped) = (new(), AlertKey::new("AlertsDropped", "cluster"));
+        for number in 0..Alert::MOST {
+            state.put_alert(&key(number), alert(Severity::Critical));
+        }
+        state.put_alert(&dropped, alert(Severity::Error));
+        let latest = Alert { since: Timestamp(2), ..alert(Severity::Critical) };
+        assert!(!Monitor::new(&mut state).make_room(&key(Alert::MOST), &latest));
+        assert!(state.data.alerts.contains_key(&dropped));
     }
 
     fn external(number: usize) -> AlertKey {
