@@ -131,13 +131,16 @@ enum Source {
 
 impl LazyServing {
     /// As [`Serving::of`], but builds nothing if the declaration and the selection suffice.
+    ///
+    /// That of an exclusive service is always built, because each request for its writer compares
+    /// it with the one that DNS serves.
     pub fn of(
         spec: &Arc<Service>,
         selection: &Arc<Selection>,
         answered: &[Served],
         hosts: &Hosts,
     ) -> Self {
-        match hosts.0.is_empty() && *answered == *selection.served {
+        match !spec.is_exclusive() && hosts.0.is_empty() && *answered == *selection.served {
             true => Self(Source::Selected(Arc::clone(spec), Arc::clone(selection))),
             false => Serving::of(spec, selection, answered, hosts).into(),
         }
@@ -248,6 +251,7 @@ pub struct Decisions {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_types::spec::Exclusive;
     use holdfast_types::spec::fixtures::service;
     use holdfast_types::stored::{self, LOGIC_VERSION};
 
@@ -272,5 +276,16 @@ mod tests {
             assert_eq!(data, built);
             assert_eq!(stored::hash(&data, LOGIC_VERSION), stored::hash(&built, LOGIC_VERSION));
         }
+    }
+
+    #[test]
+    fn reading_the_serving_of_an_exclusive_service_builds_nothing() {
+        let mut spec = service();
+        spec.failover.exclusive = Some(Exclusive::default());
+        let served: Vec<Served> = spec.endpoints().take(1).map(serve).collect();
+        let selection = Arc::new(Selection { served, ..Selection::default() });
+        let lazy =
+            LazyServing::of(&Arc::new(spec), &selection, &selection.served, &Hosts::default());
+        assert!(Arc::ptr_eq(&lazy.get(), &lazy.get()));
     }
 }
