@@ -609,4 +609,6 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
 }
 
 #[cfg(test)]
+mod random_tests;
+#[cfg(test)]
 mod tests;
