@@ -26,10 +26,7 @@ impl<'a> Selector<'a> {
     /// Returns the selection without the share of a plan.
     fn project_whole(&self, automatic: &Automatic) -> Selection {
         let serving = self.serving_pool(automatic);
-        let pools: Vec<&Pool> = match serving {
-            Some(pool) => [pool].into(),
-            None => self.inputs.spec.pools.iter().collect(),
-        };
+        let pools = serving.map_or(&self.inputs.spec.pools[..], core::slice::from_ref);
         let failover = self.inputs.spec.policy == Policy::Failover;
         let active = serving.filter(|_| failover).map(|pool| pool.name.clone());
         for lens in [Lens::Ordered, Lens::Judged] {
@@ -38,7 +35,7 @@ impl<'a> Selector<'a> {
             {
                 return kept;
             }
-            let served = self.served(&pools, automatic, lens);
+            let served = self.served(pools, automatic, lens);
             if !served.is_empty() {
                 let basis = self.basis(&served, automatic, lens);
                 return Selection { active, served, refused: false, basis, family: None };
@@ -119,19 +116,20 @@ impl<'a> Selector<'a> {
     ///
     /// In the view without orders, endpoints that are forced down stay out. A pinned pool serves
     /// all its endpoints if none is usable.
-    fn served(&self, pools: &[&Pool], automatic: &Automatic, lens: Lens) -> Vec<Served> {
+    fn served(&self, pools: &[Pool], automatic: &Automatic, lens: Lens) -> Vec<Served> {
         let pinned = self.pin.is_some() && lens == Lens::Judged;
         let allowed = |endpoint: &Endpoint| {
             let forced_down = self.footing(&endpoint.name).forced == Some(Verdict::Down);
             let usable = self.usable(endpoint, automatic, lens);
             pinned || usable && !(lens == Lens::Judged && forced_down)
         };
-        pools
+        let members = pools
             .iter()
-            .flat_map(|pool| pool.endpoints.iter().map(move |endpoint| (*pool, endpoint)))
-            .filter(|(_, endpoint)| allowed(endpoint))
-            .map(serve)
-            .collect()
+            .flat_map(|pool| pool.endpoints.iter().map(move |endpoint| (pool, endpoint)))
+            .filter(|(_, endpoint)| allowed(endpoint));
+        let mut served = Vec::with_capacity(pools.iter().map(|pool| pool.endpoints.len()).sum());
+        served.extend(members.map(serve));
+        served
     }
 
     fn basis(&self, served: &[Served], automatic: &Automatic, lens: Lens) -> Basis {

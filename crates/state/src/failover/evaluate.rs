@@ -194,9 +194,8 @@ impl State {
             }
             note_blocked(work, id, service.blocked.as_deref(), blocked.as_ref());
             let changed = !selection.same_answer(&service.selection);
-            // A clone has no spare capacity, and each service keeps its selection for long.
             let from = (selection != *service.selection)
-                .then(|| core::mem::replace(&mut service.selection, Arc::new(selection.clone())));
+                .then(|| core::mem::replace(&mut service.selection, Arc::new(compact(selection))));
             service.automatic = automatic;
             service.blocked = blocked.map(Box::new);
             service.recheck = recheck;
@@ -249,6 +248,13 @@ impl State {
         let oldest = self.data.moves.get(over).or(self.data.moves.back())?;
         Some(*oldest + window)
     }
+}
+
+/// Drops the spare capacity of a selection, because each service keeps its own for long.
+fn compact(selection: Selection) -> Selection {
+    let is_compact =
+        selection.served.capacity() == selection.served.len() && selection.family.is_none();
+    if is_compact { selection } else { Selection::clone(&selection) }
 }
 
 /// Counts an automatic move against the group's budget, which remembers no more moves than its
