@@ -67,8 +67,7 @@ impl State {
         touch: Touch,
         stale: &BTreeSet<EndpointName>,
     ) {
-        let at = self.data.at;
-        let group_full_until = self.group_full_until();
+        let (at, group_full_until) = (self.data.at, self.group_full_until());
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
         let mut covered = self.covered(id);
         covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
@@ -78,15 +77,16 @@ impl State {
             self.end_yielding_fault(work, id);
         }
         let leader = self.leader_of_moves(id);
-        let is_approved = touch == Touch::Approved
-            || self.data.services.get(id).is_some_and(|it| it.has_approved_switchover());
+        let stored = self.data.services.get(id);
+        let is_approved =
+            touch == Touch::Approved || stored.is_some_and(|it| it.has_approved_switchover());
+        let allows_cname = stored.is_some_and(|it| it.allows_cname(&self.data));
         let spares = &self.spares(id, &orders);
         let hold = self.hold_of(id, leader);
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
         let (room, version) = (self.removal_room(), self.data.logic_version);
-        let allows_cname = self.data.services.get(id).is_some_and(|it| it.allows_cname(&self.data));
         let decision = self.change_service(id, |service, data| {
             forget_old_moves(service, at);
             let mut footings = footings_of(service, &orders, stale);
@@ -143,9 +143,10 @@ impl State {
 
     /// Returns the endpoints that a manual failover drains, and no other override, window or plan.
     fn spares(&self, id: &ServiceId, orders: &[Override]) -> Vec<EndpointName> {
-        let service = self.data.services.get(id).filter(|it| {
-            it.spec.policy == Policy::Failover && orders.iter().any(|order| order.failover)
-        });
+        if !orders.iter().any(|order| order.failover) {
+            return Vec::new();
+        }
+        let service = self.data.services.get(id).filter(|it| it.spec.policy == Policy::Failover);
         let Some(service) = service else { return Vec::new() };
         let (spec, guidance) = (&service.spec, &service.guidance);
         let is_spare = |(pool, one): &(&Pool, &Endpoint)| {
@@ -308,7 +309,8 @@ fn footings_of(
     stale: &BTreeSet<EndpointName>,
 ) -> BTreeMap<EndpointName, Footing> {
     let footing = |(name, state): (&EndpointName, &EndpointState)| {
-        let pool = service.spec.endpoint(name).map(|(pool, _)| &pool.name);
+        let declared = if orders.is_empty() { None } else { service.spec.endpoint(name) };
+        let pool = declared.map(|(pool, _)| &pool.name);
         let stale = stale.contains(name);
         let up = state.verdict == Verdict::Up && !stale;
         let rules = &service.spec.failover;

@@ -49,8 +49,10 @@ impl State {
     pub(crate) fn covered(&self, id: &ServiceId) -> Covered {
         let mut covered = Covered::default();
         let windows: Vec<_> = self.index.windows.steering_at(self.data.at).collect();
-        let service = self.data.services.get(id).filter(|_| !windows.is_empty());
-        let Some(service) = service else { return covered };
+        if windows.is_empty() {
+            return covered;
+        }
+        let Some(service) = self.data.services.get(id) else { return covered };
         for (pool, endpoint, labels) in self.endpoints_of(&service.spec) {
             for (window, span) in windows.iter().filter(|(one, _)| one.covers.matches(&labels)) {
                 if window.drains {

@@ -60,6 +60,9 @@ impl State {
 
     /// Returns the time until which pauses hold a service's answer.
     pub(crate) fn paused_until(&self, id: &ServiceId) -> Option<Timestamp> {
+        if self.data.pause.is_none() && self.data.pauses.is_empty() {
+            return None;
+        }
         let service = &self.data.services.get(id)?.spec;
         let pauses = pauses_of((self.data.pause.as_ref(), &self.data.pauses), service);
         pauses.map(|(_, pause)| pause.expires_at).max()
