@@ -110,13 +110,11 @@ impl EndpointCheckResults {
             let was = state.verdict;
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
-            let tally = observers.tally(spec, state);
-            if let Some(verdict) = tally.result
-                && !heartbeat
-            {
+            let tally = (!heartbeat).then(|| observers.tally(spec, state));
+            if let Some(verdict) = tally.as_ref().and_then(|tally| tally.result) {
                 state.verdict = verdict;
             }
-            let fresh = heartbeat || !tally.stale;
+            let fresh = tally.is_none_or(|tally| !tally.stale);
             Ruling { check: check.clone(), verdict: state.verdict, was, heartbeat, fresh }
         };
         Self { rulings: endpoint.checks.iter_mut().map(rule).collect() }
