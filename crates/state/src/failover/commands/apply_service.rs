@@ -204,15 +204,15 @@ fn seal_alike(former: &mut Arc<Service>, spec: &Service) {
 /// New and changed checks get the mark, or their fingerprint if there is none.
 fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: Option<u64>) {
     let old = state.spec.clone();
-    let declared: BTreeMap<&EndpointName, &Endpoint> =
+    let declared: SmallMap<&EndpointName, &Endpoint> =
         old.endpoints().map(|(_, endpoint)| (&endpoint.name, endpoint)).collect();
     let same_checks = old.checks == spec.checks;
-    let mut known: BTreeMap<_, _> = core::mem::take(&mut state.endpoints).into_iter().collect();
-    let mut fitted = Vec::with_capacity(spec.endpoints().count());
-    let dependencies = fit_dependencies(&mut known, &old, spec, mark.unwrap_or_default());
+    let dependencies = fit_dependencies(&mut state.endpoints, &old, spec, mark.unwrap_or_default());
+    let mut added = Vec::new();
     for (_, endpoint) in spec.endpoints() {
-        let before = declared.get(&endpoint.name);
-        let learnt = known.remove(&endpoint.name);
+        let before = declared.get(&&endpoint.name);
+        let mut stored = state.endpoints.get_mut(&endpoint.name);
+        let learnt = stored.as_deref_mut().map(core::mem::take);
         let mut after = match learnt {
             Some(learnt) if same_checks && before == Some(&endpoint) => learnt,
             learnt => {
@@ -234,9 +234,16 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: 
             state.automatic.admission.remove(&endpoint.name);
             after.flaps = Flaps::default();
         }
-        fitted.push((endpoint.name.clone(), after));
+        match stored {
+            Some(stored) => *stored = after,
+            None => added.push((endpoint.name.clone(), after)),
+        }
     }
-    state.endpoints = fitted.into_iter().collect();
+    if !added.is_empty() || state.endpoints.len() != spec.endpoints().count() {
+        let names: BTreeSet<&EndpointName> = spec.endpoints().map(|(_, one)| &one.name).collect();
+        let known = core::mem::take(&mut state.endpoints).into_iter();
+        state.endpoints = known.filter(|(name, _)| names.contains(name)).chain(added).collect();
+    }
     if let Some(first) = spec.first_endpoint().and_then(|it| state.endpoints.get_mut(&it.name)) {
         for (name, check) in dependencies {
             first.checks.insert(name, check);
@@ -256,7 +263,7 @@ fn endpoint_checks(spec: &Service) -> impl Iterator<Item = &Check> {
 ///
 /// One that probes the same as before keeps its results, whichever endpoint is first.
 fn fit_dependencies(
-    known: &mut BTreeMap<EndpointName, EndpointState>,
+    known: &mut SmallMap<EndpointName, EndpointState>,
     old: &Service,
     spec: &Service,
     mark: u64,
@@ -358,6 +365,32 @@ mod tests {
             state.data.services.values().next().map(Arc::as_ptr)
         });
         assert_eq!(first, second);
+    }
+
+    #[test]
+    fn endpoints_keep_their_data_when_others_come_and_go() {
+        let mut state = State::new(GroupId(1));
+        apply(&mut state, Command::RaiseLogicVersion { version: State::LOGIC_VERSION });
+        apply(&mut state, Command::ApplyZone { zone: zone(), if_revision: None });
+        // Returns the time at which each endpoint was first declared.
+        let mut declare = |names: &[&str]| {
+            let mut service = service();
+            let template = service.pools[0].endpoints[0].clone();
+            let named = |(port, name): (u16, &&str)| {
+                let name = EndpointName::new(name).expect("a label");
+                Endpoint { name, port, ..template.clone() }
+            };
+            service.pools.truncate(1);
+            service.pools[0].endpoints = (8000..).zip(names).map(named).collect();
+            apply(&mut state, Command::ApplyService { service, if_revision: None });
+            let stored = state.data.services.values().next().expect("declared");
+            let all = stored.endpoints.iter();
+            all.map(|(name, one)| alloc::format!("{name} {}", one.since.0)).collect::<Vec<_>>()
+        };
+        assert_eq!(declare(&["c", "b"]), ["b 3", "c 3"]);
+        assert_eq!(declare(&["c", "a"]), ["a 4", "c 3"]);
+        assert_eq!(declare(&["a", "c"]), ["a 4", "c 3"]);
+        assert_eq!(declare(&["a"]), ["a 4"]);
     }
 
     #[test]
