@@ -45,6 +45,8 @@ const PHASES: &str = "holdfast_failover_phase_seconds";
 
 /// The most failovers that wait for DNS.
 const MOST_WAITING: usize = 20_000;
+/// The failovers that are traced before the task yields. A yield costs a system call, and may wake another thread.
+const PER_YIELD: usize = 16;
 /// The pause between two questions whether this agent has caught up.
 const CATCH_UP_PAUSE: Duration = Duration::from_millis(250);
 /// The causes that make a change of an answer a failover.
@@ -162,7 +164,11 @@ impl FailoverTracer {
             let view = self.group.view().borrow().clone();
             let leads = is_leader(&self.group);
             let now = (Instant::now(), self.group.time());
-            for decided in batch.drain(..) {
+            for (place, decided) in batch.drain(..).enumerate() {
+                // The loss of a region moves thousands of services at once.
+                if place % PER_YIELD == PER_YIELD - 1 {
+                    tokio::task::yield_now().await;
+                }
                 let Some(failover) = Failover::of(&self.cluster, decided, &view, served, now)
                 else {
                     continue;
@@ -171,8 +177,6 @@ impl FailoverTracer {
                 if let Some(queue) = &queue {
                     export::offer(queue, failover.spans(&self.agent, leads));
                 }
-                // The loss of a region moves thousands of services at once.
-                tokio::task::yield_now().await;
             }
         }
     }
