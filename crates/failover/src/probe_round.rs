@@ -29,7 +29,7 @@ use core::time::Duration;
 use crate::sample::{FailureKind, Finding, Sample};
 
 /// The times of a round, as its sampler plans them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct RoundPlan {
     /// The time limit of the first probe, which is the declared one.
     pub timeout: Duration,

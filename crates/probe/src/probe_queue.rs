@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::fast::RandomState;
 use holdfast_failover::input::LatencyThresholds;
 use holdfast_failover::observation::Target;
 use holdfast_failover::stagger::Stagger;
@@ -64,7 +65,7 @@ pub(crate) struct ProbeQueue {
     turn: Option<ObserverPhase>,
     max_targets: usize,
     /// Nothing depends on their order. A tree would cost each probe several misses of the cache.
-    slots: HashMap<SlotId, Box<Slot>>,
+    slots: HashMap<SlotId, Box<Slot>, RandomState>,
     ids: BTreeMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
@@ -85,7 +86,7 @@ impl ProbeQueue {
             origin: Instant::now(),
             turn: None,
             max_targets,
-            slots: HashMap::new(),
+            slots: HashMap::default(),
             ids: BTreeMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),

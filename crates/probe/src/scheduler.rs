@@ -18,6 +18,7 @@ use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use foldhash::fast::RandomState;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use holdfast_failover::input::FailoverView;
@@ -137,7 +138,7 @@ pub struct Scheduler {
     running: JoinSet<Done>,
     batches: Batches<Done>,
     /// The other targets that a round under way serves, by the target that runs it.
-    sharers: HashMap<SlotId, Vec<SlotId>>,
+    sharers: HashMap<SlotId, Vec<SlotId>, RandomState>,
     /// At most one watch for each target. Each ends with the targets that have a hint.
     watches: JoinSet<Vec<SlotId>>,
     /// No round begins before this.
@@ -183,7 +184,7 @@ impl Scheduler {
             next_look: None,
             running: JoinSet::new(),
             batches: Batches::new(),
-            sharers: HashMap::new(),
+            sharers: HashMap::default(),
             watches: JoinSet::new(),
             gathers_until: Instant::now(),
             hosts: BTreeMap::new(),

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use foldhash::fast::RandomState;
 use holdfast_failover::probe_round::RoundPlan;
 
 use crate::identity::ProbeIdentity;
@@ -10,7 +11,7 @@ use crate::slot::Slot;
 
 /// The rounds that start in one pass over the queue, each with the target that runs it.
 #[derive(Debug, Default)]
-pub(crate) struct StartingRounds(HashMap<(ProbeIdentity, bool), Vec<(RoundPlan, SlotId)>>);
+pub(crate) struct StartingRounds(HashMap<(ProbeIdentity, bool, RoundPlan), SlotId, RandomState>);
 
 impl StartingRounds {
     /// Returns the target whose round also serves this one; `None` if this one has to run its own.
@@ -19,11 +20,7 @@ impl StartingRounds {
     /// drill's fault replaces results, so such a round is never shared.
     pub(crate) fn join(&mut self, id: SlotId, slot: &Slot) -> Option<SlotId> {
         let identity = slot.identity().filter(|_| slot.round_fault().is_none())?;
-        let (rounds, plan) = (self.0.entry((identity, slot.is_light())).or_default(), slot.plan());
-        let runner = rounds.iter().find(|(other, _)| *other == plan).map(|(_, runner)| *runner);
-        if runner.is_none() {
-            rounds.push((plan, id));
-        }
-        runner
+        let runner = *self.0.entry((identity, slot.is_light(), slot.plan())).or_insert(id);
+        (runner != id).then_some(runner)
     }
 }
