@@ -42,32 +42,30 @@ impl ProbeContext<'_> {
     pub(crate) async fn resolve(&mut self, host: &Address, port: u16) -> Step<Vec<SocketAddr>> {
         self.trace.enter(Phase::Resolve);
         let (host, port) = self.spec.destination(host, port);
-        let found = match host {
-            Address::Ip(ip) => vec![*ip],
+        let mut permitted = match host {
+            Address::Ip(ip) => vec![SocketAddr::new(*ip, port)],
             Address::Name(name) => {
                 let known = self.found.take().filter(|(known, _)| *known == name);
                 let found = match known {
                     Some((_, found)) => found,
                     None => Box::pin(self.net.names.addresses(name, self.spec.timeout)).await,
                 };
-                found.map_err(|missing| match missing {
+                let found = found.map_err(|missing| match missing {
                     Missing::Nothing => no_address(name),
                     Missing::Unclear(why) => abstained(AbstentionKind::Unresolved, why),
-                })?
+                })?;
+                found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect()
             }
         };
-        let mut denied = None;
-        let mut permitted = Vec::new();
-        for ip in found {
-            match self.net.policy.check(ip) {
-                Ok(()) => permitted.push(SocketAddr::new(ip, port)),
-                Err(denial) => {
-                    let why = format!("{ip} is not probed: {denial}");
-                    self.trace.note(|| why.clone());
-                    denied.get_or_insert(why);
-                }
-            }
-        }
+        let mut denied: Option<String> = None;
+        permitted.retain(|address| {
+            let ip = address.ip();
+            let Err(denial) = self.net.policy.check(ip) else { return true };
+            let why = format!("{ip} is not probed: {denial}");
+            self.trace.note(|| why.clone());
+            denied.get_or_insert(why);
+            false
+        });
         let is_answered = *host == self.spec.endpoint.address;
         if self.spec.needs_ipv4 && is_answered && has_ipv4_route(&permitted) {
             permitted.retain(SocketAddr::is_ipv4);
