@@ -231,30 +231,30 @@ impl ServiceId {
 
     /// Returns the part before the slash.
     pub fn namespace(&self) -> &str {
-        self.shown().split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
+        self.as_str().split_once('/').map_or(Self::DEFAULT_NAMESPACE, |(namespace, _)| namespace)
     }
 
     /// Returns the part after the slash.
     pub fn name(&self) -> &str {
-        let shown = self.shown();
+        let shown = self.as_str();
         shown.split_once('/').map_or(shown, |(_, name)| name)
     }
 
     /// Returns the id as people write it, without the default namespace.
-    fn shown(&self) -> &str {
+    pub fn as_str(&self) -> &str {
         &self.key.as_str()[1..]
     }
 }
 
 impl Serialize for ServiceId {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(self.shown())
+        serializer.serialize_str(self.as_str())
     }
 }
 
 impl fmt::Display for ServiceId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(self.shown())
+        f.write_str(self.as_str())
     }
 }
 impl FromStr for ServiceId {

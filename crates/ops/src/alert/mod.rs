@@ -152,7 +152,25 @@ impl AlertKey {
 
     /// Creates the key of an alert of this family about this subject.
     pub fn new(family: &str, subject: &str) -> Self {
-        Self([family, "/", subject].concat().into())
+        Self::joined(&[family, "/", subject])
+    }
+
+    /// Creates the key of an alert about a part of a service.
+    pub fn of_part(family: &str, service: &ServiceId, part: &str) -> Self {
+        Self::joined(&[family, "/", service.as_str(), ":", part])
+    }
+
+    /// Joins short keys on the stack, because a failover builds several for each alert.
+    fn joined(texts: &[&str]) -> Self {
+        let (mut buffer, mut length) = ([0_u8; 128], 0_usize);
+        for text in texts {
+            let Some(place) = buffer.get_mut(length..length + text.len()) else {
+                return Self(texts.concat().into());
+            };
+            place.copy_from_slice(text.as_bytes());
+            length += text.len();
+        }
+        Self(str::from_utf8(&buffer[..length]).expect("whole texts were joined").into())
     }
 
     /// Returns the key as text.
@@ -195,7 +213,7 @@ impl AlertKey {
         if family == OUTSIDE {
             return String::from(&*self.0);
         }
-        match self.family().map(AlertFamily::scope) {
+        match AlertFamily::named(family).map(AlertFamily::scope) {
             Some(Scope::Service) => {
                 let (service, _) = subject.split_once(':').unwrap_or((subject, ""));
                 ["service/", service].concat()
@@ -364,6 +382,16 @@ mod tests {
         let expected = ["critical", "critical", "error", "warning", "warning"];
         assert_eq!(severities.collect::<Vec<_>>(), expected);
         assert_eq!(Severity::of_outage(None), Severity::Critical);
+    }
+
+    #[test]
+    fn a_key_of_any_length_holds_its_whole_subject() {
+        let service = ServiceId::new("eu/shop").expect("valid");
+        for part in (0..150).map(|length| "ü".repeat(length)) {
+            let key = AlertKey::of_part("EndpointDown", &service, &part);
+            assert_eq!(key.as_str(), format!("EndpointDown/eu/shop:{part}"));
+            assert_eq!(key, AlertKey::new("EndpointDown", &format!("eu/shop:{part}")));
+        }
     }
 
     #[test]

@@ -109,7 +109,7 @@ impl Monitor<'_> {
                 service.map(|state| of_service(&self.data, regions, state, orders, above));
             let mut holding = holding.unwrap_or_default();
             holding.extend(of_objectives(&self.data, self.index.objectives.of_service(id)));
-            self.compare(work, &format!("service/{id}"), holding);
+            self.compare(work, &["service/", id.as_str()].concat(), holding);
         }
         self.compare_journeys(work, &services);
         self.compare_regions(work);

@@ -6,8 +6,6 @@
 //!
 //! The alert of a service that it needs explains each of them, too. People hear of the last one.
 
-use alloc::format;
-use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use holdfast_ops::alert::{AlertFamily, AlertKey, Labels};
@@ -26,7 +24,7 @@ pub(super) fn own_causes(
     warns_early: bool,
 ) -> Vec<AlertKey> {
     use AlertFamily as F;
-    let id = service.spec.id.to_string();
+    let id = &service.spec.id;
     let whole: &[F] = match family {
         // Diverging data is worse than a missing standby.
         F::ServiceDegraded if labels.get("cause") == "several_primaries" => &[],
@@ -38,15 +36,18 @@ pub(super) fn own_causes(
         F::AllDown | F::FailoverBlocked | F::RedundancyLost => &[F::ServiceDown],
         _ => &[],
     };
-    let mut causes: Vec<AlertKey> =
-        whole.iter().map(|cause| AlertKey::new(cause.label(), &id)).collect();
-    if family == F::EndpointDown && warns_early {
+    let has_pool = family == F::EndpointDown && warns_early;
+    // An endpoint has up to three more causes here, and its region.
+    let mut causes = Vec::with_capacity(whole.len() + if has_pool { 4 } else { 0 });
+    causes.extend(whole.iter().map(|cause| AlertKey::new(cause.label(), id.as_str())));
+    if has_pool {
         let pool = labels.get("pool");
         if service.selection.active.as_ref().is_none_or(|active| active.as_str() == pool) {
-            causes.push(AlertKey::new(F::ServiceDegraded.label(), &id));
+            causes.push(AlertKey::new(F::ServiceDegraded.label(), id.as_str()));
         }
-        let pool = format!("{id}:{pool}");
-        causes.extend([F::FailedOver, F::PoolDown].map(|one| AlertKey::new(one.label(), &pool)));
+        causes.extend(
+            [F::FailedOver, F::PoolDown].map(|one| AlertKey::of_part(one.label(), id, pool)),
+        );
     }
     causes
 }

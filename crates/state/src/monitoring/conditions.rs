@@ -360,7 +360,7 @@ impl OfService<'_> {
     /// Adds a condition of the service, or of a part of it.
     fn holds(&mut self, family: AlertFamily, part: &str, more: &[(&str, &str)]) {
         let spec = &self.service.spec;
-        let id = spec.id.to_string();
+        let id = &spec.id;
         let owner = self.data.owners.get(&["service/", id.as_str()].concat());
         let tier = spec.dns.tier.map(|tier| tier.number().to_string()).unwrap_or_default();
         let labels = [
@@ -391,8 +391,11 @@ impl OfService<'_> {
             let regions = warns_early.then_some(self.regions);
             condition.causes.extend(outer_causes(self.service, &condition.labels, regions));
         }
-        let subject = if part.is_empty() { id } else { format!("{id}:{part}") };
-        self.holding.insert(AlertKey::new(family.label(), &subject), condition);
+        let key = match part {
+            "" => AlertKey::new(family.label(), id.as_str()),
+            _ => AlertKey::of_part(family.label(), id, part),
+        };
+        self.holding.insert(key, condition);
     }
 }
 
@@ -404,7 +407,7 @@ pub(crate) fn needed(service: &Service) -> impl Iterator<Item = &ServiceId> {
 
 /// Returns the key of the alert that a service is down.
 pub(super) fn service_down(id: &ServiceId) -> AlertKey {
-    AlertKey::new(AlertFamily::ServiceDown.label(), &id.to_string())
+    AlertKey::new(AlertFamily::ServiceDown.label(), id.as_str())
 }
 
 /// Returns the conditions that hold for a zone.
