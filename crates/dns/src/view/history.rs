@@ -32,10 +32,18 @@ pub(crate) struct History {
 #[derive(Debug)]
 struct Past {
     answers: Arc<Answers>,
-    /// Apex and serial.
+    /// Apex and serial, sorted by apex.
     zones: Vec<(DnsName, u32)>,
     /// How many names the next view had otherwise.
     changes: usize,
+}
+
+impl Past {
+    /// The serial of a zone, if it changed with the next view.
+    fn serial_of(&self, apex: &DnsName) -> Option<u32> {
+        let place = self.zones.binary_search_by(|(zone, _)| zone.cmp(apex)).ok()?;
+        Some(self.zones[place].1)
+    }
 }
 
 impl History {
@@ -73,16 +81,27 @@ impl History {
 
     /// The view in which a zone had this serial.
     pub(crate) fn find(&self, apex: &DnsName, serial: u32) -> Option<&Arc<Answers>> {
-        let of_zone = self.past.iter().rev().filter_map(|past| {
-            let (_, serial) = past.zones.iter().find(|(zone, _)| zone == apex)?;
-            Some((*serial, &past.answers))
-        });
+        let of_zone =
+            self.past.iter().rev().filter_map(|past| Some((past.serial_of(apex)?, &past.answers)));
         let mut of_zone = of_zone.take(MAX_OF_ZONE);
         of_zone.find(|(known, _)| *known == serial).map(|(_, answers)| answers)
     }
 
+    /// Tells whether each zone of the oldest view has so many newer ones that `find` skips it.
+    fn is_oldest_superseded(&self) -> bool {
+        let has_enough_newer = |apex: &DnsName| {
+            let newer = self.past.iter().skip(1).filter(|past| past.serial_of(apex).is_some());
+            newer.take(MAX_OF_ZONE).count() == MAX_OF_ZONE
+        };
+        self.past.len() > MAX_OF_ZONE
+            && self.past[0].zones.iter().all(|(apex, _)| has_enough_newer(apex))
+    }
+
     fn forget(&mut self) {
-        while self.past.len() > MAX_VIEWS || self.changes > MAX_CHANGES {
+        while self.past.len() > MAX_VIEWS
+            || self.changes > MAX_CHANGES
+            || self.is_oldest_superseded()
+        {
             let Some(oldest) = self.past.pop_front() else { return };
             self.changes -= oldest.changes;
         }

@@ -28,6 +28,7 @@ use crate::reply::respond::Responder;
 use crate::reply::streams::{Special, Streams as _};
 use crate::testing::{Counting, NOW, Still, name};
 use crate::view::aliases::Aliases;
+use crate::view::history::History;
 use crate::view::publish::{AnswersSource, Publisher, channel};
 
 const SECRET: &[u8] = b"a secret of transfers";
@@ -503,6 +504,25 @@ fn history_is_bounded_by_what_changed() {
     let published = source.current().expect("published");
     let known = |serial| published.history().find(&name("example.test"), serial).is_some();
     assert!(known(999) && known(936) && !known(935), "64 of one zone");
+}
+
+#[test]
+fn history_frees_a_view_from_which_no_transfer_can_start() {
+    let quiet = name("quiet.test");
+    let with_quiet = |serial: u32| {
+        let mut answers = view(serial, serial as u8, 0);
+        answers.zones.insert(quiet.clone(), zone(if serial <= 10 { 1 } else { 2 }));
+        Arc::new(answers)
+    };
+    let views: Vec<Arc<Answers>> = (1..=100).map(with_quiet).collect();
+    let mut history = History::of(&views[0]);
+    for pair in views.windows(2) {
+        history = history.after(&pair[0], &pair[1]);
+    }
+    assert!(views[..9].iter().all(|view| Arc::strong_count(view) == 1));
+    assert_eq!(history.find(&quiet, 1).map(|view| view.index), Some(10));
+    let known = |serial| history.find(&name("example.test"), serial).is_some();
+    assert!(known(36) && !known(35));
 }
 
 #[tokio::test]
