@@ -236,6 +236,7 @@ impl TrackedChange {
         let status = view.services.get(service)?;
         let (epoch, since) = (status.epoch, status.selected_at);
         let (_, _, expected) = question(&view, service)?;
+        drop(view);
         let bound = bound_of(expected.over_at.since(since));
         // From here on a clock that cannot be set back.
         let seen = Stopwatch { begun: Instant::now(), already: self.clock.now().since(since) };

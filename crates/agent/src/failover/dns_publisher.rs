@@ -110,6 +110,7 @@ async fn catch_up(me: AgentId, group: Group, publisher: Publisher, cancel: Cance
         if !names.is_empty() && view.members.contains(&me) {
             beside_other_tasks(|| publisher.publish_view(&view));
         }
+        drop(view);
         publisher.doubt(&BTreeSet::new());
         cancel.cancelled().await;
     }

@@ -52,8 +52,10 @@ async fn keep_planned(group: &Group) {
             consume_budget().await;
             view = Arc::clone(&views.borrow_and_update());
         }
-        let is_changed =
-            |now: &Arc<View>| now.resources != view.resources || now.plans != view.plans;
+        let (resources, plans) = (view.resources.clone(), view.plans.clone());
+        // The wait can last an hour, in which the view would keep old copies of all services.
+        drop(view);
+        let is_changed = |now: &Arc<View>| now.resources != resources || now.plans != plans;
         let declared = async {
             let changed = views.wait_for(is_changed).await;
             changed.is_ok()

@@ -274,7 +274,8 @@ impl Group {
 
     /// The state that other members reported while this one does not hear the leader.
     ///
-    /// This state is for DNS answers only, and never older than [`Group::view`].
+    /// This state is for DNS answers only, and counts only while it is newer than [`Group::view`].
+    /// It is empty until the first report.
     pub fn relayed(&self) -> watch::Receiver<Arc<View>> {
         self.0.relayed.subscribe()
     }

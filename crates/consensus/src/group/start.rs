@@ -321,7 +321,8 @@ impl Parts {
             |reason| GroupStatus::halted(link.generation.number(), reason.clone()),
         );
         let (sender, status) = watch::channel(initial);
-        let relayed = watch::Sender::new(machine.view().borrow().clone());
+        // The replica's view would keep the state of this start in memory for good.
+        let relayed = watch::Sender::new(Arc::<View>::default());
         let proposer = raft.map(|raft| {
             Arc::new(Proposer {
                 roles: super::roles::follow(&raft),

@@ -49,6 +49,7 @@ impl OfflineHandler {
                 true => self.bring_up_to(&view).await,
                 false => true,
             };
+            drop(view);
             is_first &= !is_kept;
             sleep(if is_kept { LOOK_EVERY } else { AFTER_FAILURE }).await;
             self.await_work().await;
