@@ -66,7 +66,8 @@ pub(crate) struct ProbeQueue {
     max_targets: usize,
     /// Nothing depends on their order. A tree would cost each probe several misses of the cache.
     slots: HashMap<SlotId, Box<Slot>, RandomState>,
-    ids: BTreeMap<Target, SlotId>,
+    /// A `BTreeMap` would leave half of each node empty.
+    ids: SharedMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
     objectives: LatencyThresholds,
@@ -87,7 +88,7 @@ impl ProbeQueue {
             turn: None,
             max_targets,
             slots: HashMap::default(),
-            ids: BTreeMap::new(),
+            ids: SharedMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
             objectives: LatencyThresholds::new(),
