@@ -2,7 +2,7 @@
 //!
 //! A region is evacuated while an evacuation drains one of its pools, so this stores nothing of its
 //! own. Only pools without clients are drained here. No traffic moves, and so neither a pause nor a
-//! safety rule applies.
+//! safety rule applies. A service leaves the evacuation when its last drained pool is removed.
 
 use alloc::vec::Vec;
 
@@ -12,9 +12,9 @@ use holdfast_types::id::{RegionName, ServiceId};
 use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
 use holdfast_types::spec::{Pool, Service};
 
-use crate::State;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
+use crate::{ServiceState, State};
 
 impl State {
     /// Drains the pools of a stored service that have their first endpoints in an evacuated region.
@@ -54,38 +54,59 @@ impl State {
                 && !is_served
                 && old.is_none_or(|old| !old.pools.iter().any(is_same))
         };
+        // The former pools count too, because this service may have replaced the only drained one.
+        let evacuation_of = |region: &RegionName| {
+            let former = old.and_then(|old| evacuating(service, old, region));
+            former.or_else(|| self.evacuation_of(region)).filter(|_| !self.is_returning(region))
+        };
         let found: Vec<(&Pool, &ServicePlacement)> = spec
             .pools
             .iter()
             .filter(|pool| pool.region.iter().any(|it| self.index.regions.is_evacuated(it)))
             .filter(|pool| is_new(pool) && !service.guidance.drains(&pool.name))
-            .filter_map(|pool| Some((pool, self.evacuation_of(pool.region.as_ref()?)?)))
+            .filter_map(|pool| Some((pool, evacuation_of(pool.region.as_ref()?)?)))
             .collect();
-        let evacuation = own.unwrap_or(found.first()?.1);
-        let mut layout = own.map(|placed| placed.layout.clone()).unwrap_or_default();
-        layout.drained.retain(|name| spec.pools.iter().any(|pool| pool.name == *name));
+        let evacuation = own.or(found.first().map(|(_, placed)| *placed))?;
+        let mut layout = self.present_layout(id);
         layout.drained.extend(found.iter().map(|(pool, _)| pool.name.clone()));
+        if own.is_some_and(|placed| placed.layout == layout) {
+            return None;
+        }
+        let plan = evacuation.plan.clone();
+        if layout.drained.is_empty() {
+            let reason = "its pools in the evacuated region were removed".into();
+            return Some(GuidanceChange::Unplaced { plan, back: None, reason });
+        }
         // A service without another pool stays.
         layout.check(spec, self.data.logic_version).ok()?;
-        Some(GuidanceChange::Placed { plan: evacuation.plan.clone(), run: evacuation.run, layout })
+        Some(GuidanceChange::Placed { plan, run: evacuation.run, layout })
     }
 
-    /// Returns a placement that evacuates a region, unless a return to that region has begun.
+    /// Returns a placement that evacuates a region.
     fn evacuation_of(&self, region: &RegionName) -> Option<&ServicePlacement> {
-        let is_returning = self.data.runs.values().any(|run| {
+        self.index.regions.services(region).find_map(|id| {
+            let service = self.data.services.get(id)?;
+            evacuating(service, &service.spec, region)
+        })
+    }
+
+    /// Returns `true` if a return to this region has begun.
+    fn is_returning(&self, region: &RegionName) -> bool {
+        self.data.runs.values().any(|run| {
             run.is_open()
                 && run.spec.direction == Direction::Back
                 && run.spec.region.as_ref() == Some(region)
-        });
-        if is_returning {
-            return None;
-        }
-        self.index.regions.services(region).find_map(|id| {
-            let service = self.data.services.get(id)?;
-            let is_evacuated = service.spec.pools.iter().any(|pool| {
-                pool.region.as_ref() == Some(region) && service.guidance.evacuates(&pool.name)
-            });
-            service.guidance.placement.as_deref().filter(|_| is_evacuated)
         })
     }
+}
+
+/// Returns the placement of a service if it evacuates a pool that `spec` has in this region.
+fn evacuating<'a>(
+    service: &'a ServiceState,
+    spec: &Service,
+    region: &RegionName,
+) -> Option<&'a ServicePlacement> {
+    let mut local = spec.pools.iter().filter(|pool| pool.region.as_ref() == Some(region));
+    let is_evacuated = local.any(|pool| service.guidance.evacuates(&pool.name));
+    service.guidance.placement.as_deref().filter(|_| is_evacuated)
 }

@@ -11,6 +11,7 @@ use holdfast_failover::overrides::Order;
 use holdfast_failover::placement::{PlaceRequest, PoolLayout, RuleRefusal, Unplaceable, pools_in};
 use holdfast_ops::resource::{PlanStep, StepType};
 use holdfast_types::id::{PoolName, ResourceName, ServiceId};
+use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
 
 use super::NEXT_ENTRY;
 use super::gates::enough;
@@ -21,6 +22,21 @@ use crate::recovery::hook_call::QUERY;
 use crate::recovery::run::{FormerPlace, PlanRun, RunTarget, StepTask};
 
 impl State {
+    /// Returns the layout of a service, without the pools that were removed since it was set.
+    pub(crate) fn present_layout(&self, id: &ServiceId) -> PoolLayout {
+        let mut layout = self.placement_of(id).map(|it| it.layout.clone()).unwrap_or_default();
+        if self.data.logic_version >= EVACUATION_OF_NEW_POOLS
+            && let Some(service) = self.data.services.get(id)
+        {
+            let exists = |name: &PoolName| service.spec.pools.iter().any(|it| it.name == *name);
+            layout.drained.retain(exists);
+            if layout.pool.take_if(|pool| !exists(pool)).is_some() {
+                layout.share = 0;
+            }
+        }
+        layout
+    }
+
     /// Returns the layout that a step lays on a service, which keeps the earlier drains.
     pub(crate) fn layout_for(
         &self,
@@ -29,7 +45,7 @@ impl State {
         step: &PlanStep,
         share: u8,
     ) -> PoolLayout {
-        let mut layout = self.placement_of(id).map(|it| it.layout.clone()).unwrap_or_default();
+        let mut layout = self.present_layout(id);
         if step.r#type == StepType::Drain {
             layout.drained.extend(target.from.iter().cloned());
             if layout.pool.take_if(|pool| target.from.contains(pool)).is_some() {

@@ -81,3 +81,43 @@ fn earlier_cluster_versions_leave_new_services_alone() {
     *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS - 1;
     assert!(!apply(&mut site, declared("late")));
 }
+
+/// Returns a service whose pool `eu` is called `ap`, and lies in this region.
+fn with_ap(name: &str, region: &str) -> Service {
+    let mut service = declared(name);
+    (service.pools[0].name, service.pools[0].region) = (named("ap"), Some(named(region)));
+    service
+}
+
+#[test]
+fn a_service_leaves_the_evacuation_with_its_last_drained_pool() {
+    let mut site = evacuated();
+    apply(&mut site, with_ap("db", "ap"));
+    assert_eq!(site.service("db").guidance.placement, None);
+}
+
+#[test]
+fn the_only_drained_pool_stays_drained_under_a_new_name() {
+    let mut site = evacuated();
+    let others = site.state.data.services.keys().filter(|id| id.name() != "db");
+    for id in others.cloned().collect::<Vec<_>>() {
+        apply(&mut site, with_ap(id.name(), "ap"));
+    }
+    assert!(!apply(&mut site, with_ap("db", "eu")));
+    assert!(site.service("db").guidance.evacuates(&named("ap")));
+    assert!(apply(&mut site, declared("late")), "the region is still evacuated");
+}
+
+#[test]
+fn the_drain_of_a_removed_pool_does_not_fail_the_next_evacuation() {
+    let mut site = evacuated();
+    site.checker = None;
+    *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS - 1;
+    assert!(apply(&mut site, with_ap("db", "ap")), "that version keeps the drain");
+    *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS;
+    site.start(eu(true)).expect("possible");
+    site.pass(10 * MINUTE);
+    let us = RunOf::Region { region: named("us"), to: None, back: false, wave_size: None };
+    site.start(us).expect("possible");
+    assert!(site.service("db").guidance.evacuates(&named("us")));
+}
