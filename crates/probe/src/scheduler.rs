@@ -391,14 +391,20 @@ impl Scheduler {
     /// Watches the connection of a round that passed, for all targets that the round served.
     fn watch_connection(&mut self, done: &Done, mut served: Vec<SlotId>) {
         let passed = done.real_samples().iter().any(|(sample, _)| sample.finding == Finding::Pass);
-        let slot = self.board.slot_mut(done.id);
+        let slot = self.board.slot(done.id);
         let Some(slot) = slot.filter(|slot| passed && slot.spec.watches_connection()) else {
             return;
         };
         served.push(done.id);
         let (prober, target) = (self.prober.clone(), slot.spec.target.clone());
-        let watch = async move { if prober.watch(&target).await { served } else { Vec::new() } };
-        slot.watch = Some(WatchGuard(self.watches.spawn(watch)));
+        let hinted = served.clone();
+        let watch = async move { if prober.watch(&target).await { hinted } else { Vec::new() } };
+        let guard = Arc::new(WatchGuard(self.watches.spawn(watch)));
+        for id in served {
+            if let Some(slot) = self.board.slot_mut(id) {
+                slot.watch = Some(Arc::clone(&guard));
+            }
+        }
     }
 
     fn take_hints(&mut self, hinted: Vec<SlotId>) {

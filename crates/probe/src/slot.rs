@@ -82,7 +82,7 @@ pub(crate) struct Slot {
     /// Its recent latencies, from the first probe that passes.
     pub(crate) latencies: Option<Arc<LatencyHistory>>,
     /// The watch on the connection of its last probe, until the next one starts.
-    pub(crate) watch: Option<WatchGuard>,
+    pub(crate) watch: Option<Arc<WatchGuard>>,
     /// When a watch last moved a probe forward, unless the endpoint has been down since.
     hinted_at: Option<Box<Instant>>,
     /// True until the round that a watch moved forward has ended.

@@ -85,3 +85,16 @@ async fn a_burst_corrects_a_down_although_its_first_probe_fails() {
     sleep(SECOND).await;
     assert_eq!(stage.count(ObserverState::Up), 1);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_watch_outlasts_any_one_of_the_services_that_share_it() {
+    for deleted in ["s0", "s1"] {
+        let stage = watching(2, true).await;
+        let id = target(deleted, "a").service;
+        stage.view.send_modify(|view| drop(Arc::make_mut(view).services.remove(&id)));
+        sleep(ms(1)).await;
+        crash(&stage);
+        sleep(SECOND).await;
+        assert_eq!(stage.count(ObserverState::Down), 1, "without {deleted}");
+    }
+}
