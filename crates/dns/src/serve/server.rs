@@ -41,7 +41,7 @@ use crate::serve::udp_thread::{UdpThread, Wake};
 use crate::serve::xdp::{InterfaceSupervisor, XdpShared, XdpStatus};
 use crate::view::lane_files::LaneFiles;
 use crate::view::lkg;
-use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
+use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk, explained};
 use crate::view::presign::Presigner;
 use crate::view::publish::AnswersSource;
 
@@ -503,7 +503,7 @@ fn restore(source: &AnswersSource, file: &LastKnownGood) {
         }
         Err(error) => {
             metrics::counter!(metric::LKG_FAILURES).increment(1);
-            tracing::warn!(error = %error, source = ?std::error::Error::source(&error),
+            tracing::warn!(error = %explained(&error),
                 "last-known-good file not used: SERVFAIL until the group has a view");
         }
     }

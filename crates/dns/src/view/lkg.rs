@@ -74,7 +74,7 @@ pub enum LkgError {
     /// Its version is not ours.
     #[error(
         "the last-known-good file {} has version {found}, this release reads {OLDEST} to {NEWEST}: \
-         remove it, the agent writes a new one when it has a quorum", path.display()
+         the agent replaces it once it has answers", path.display()
     )]
     Version {
         /// The file.
@@ -85,7 +85,7 @@ pub enum LkgError {
     /// It has not the length that it says.
     #[error(
         "the last-known-good file {} is cut: it has {found} bytes of {expected}; \
-         remove it, the agent writes a new one when it has a quorum", path.display()
+         the agent replaces it once it has answers", path.display()
     )]
     Truncated {
         /// The file.
@@ -97,8 +97,8 @@ pub enum LkgError {
     },
     /// Its content is not what was written.
     #[error(
-        "the last-known-good file {} is damaged: {why}; check the disk and remove it, \
-         the agent writes a new one when it has a quorum", path.display()
+        "the last-known-good file {} is damaged: {why}; check the disk; \
+         the agent replaces it once it has answers", path.display()
     )]
     Damaged {
         /// The file.
@@ -109,8 +109,8 @@ pub enum LkgError {
     /// It is of another cluster or group.
     #[error(
         "the last-known-good file {} is of cluster {found_cluster}, group {found_group}, and this agent of cluster \
-         {cluster}, group {group}: it was copied here, or cluster.id was changed; remove it, the agent writes a new \
-         one when it has a quorum", path.display()
+         {cluster}, group {group}: it was copied here, or cluster.id was changed; the agent replaces it \
+         once it has answers", path.display()
     )]
     Elsewhere {
         /// The file.

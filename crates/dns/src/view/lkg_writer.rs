@@ -265,9 +265,9 @@ impl LkgWriter {
                 let pause = FIRST_RETRY.saturating_mul(1 << self.failures.min(6)).min(LAST_RETRY);
                 self.failures = self.failures.saturating_add(1);
                 let why = explained(&error);
-                self.status.send_modify(|status| status.failure = Some(why));
-                tracing::warn!(error = %error, source = ?std::error::Error::source(&error), retry_in = ?pause,
+                tracing::warn!(error = %why, retry_in = ?pause,
                     "last-known-good file not written; DNS continues");
+                self.status.send_modify(|status| status.failure = Some(why));
                 Err(pause.max(self.file.min_interval))
             }
         }
@@ -295,7 +295,7 @@ fn spacing(names: usize) -> Duration {
 }
 
 /// The text of an error and its cause.
-fn explained(error: &LkgError) -> String {
+pub(crate) fn explained(error: &LkgError) -> String {
     match std::error::Error::source(error) {
         Some(source) => format!("{error}: {source}"),
         None => error.to_string(),

@@ -97,7 +97,7 @@ fn a_file_of_another_cluster_or_group_is_not_used() {
         let error = lkg::load(&path, cluster, group).expect_err("of another one");
         assert!(matches!(error, LkgError::Elsewhere { .. }), "{error:?}");
         let said = error.to_string();
-        assert!(said.contains("of cluster prod") && said.contains("remove it"), "{said}");
+        assert!(said.contains("of cluster prod") && said.contains("replaces it"), "{said}");
     }
 }
 
@@ -107,7 +107,7 @@ fn errors_say_what_why_and_what_to_do() {
     bytes[8] = 99;
     fs::write(&path, &bytes).expect("writes");
     let error = load(&path).expect_err("another version").to_string();
-    assert!(error.contains("version 99") && error.contains("remove it"), "{error}");
+    assert!(error.contains("version 99") && error.contains("replaces it"), "{error}");
     let inside_a_file = path.join("x");
     let error = save(&inside_a_file, &view(7)).expect_err("a file is no directory");
     assert!(error.to_string().contains("check the disk"), "{error}");
