@@ -43,9 +43,10 @@ pub(crate) struct Args {
     /// Health check: tcp, http[:PATH] or https[:PATH].
     #[arg(long, default_value = "tcp", value_name = "CHECK")]
     check: CheckArg,
-    /// Keep an idle connection open to detect a crash at once, if the server tolerates that. HTTP checks always do.
-    #[arg(long)]
-    watch_connection: bool,
+    /// Keep an idle connection to detect a crash at once; it blocks a server that serves one connection at a time
+    /// [default: true for HTTP, false for TCP].
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
+    watch_connection: Option<bool>,
     /// Time between probes [default: 10s].
     #[arg(long, value_parser = parse_duration, value_name = "DURATION")]
     interval: Option<Duration>,
@@ -193,7 +194,7 @@ impl Args {
         let is_slow = self.interval.is_none_or(|interval| interval / 10 > CONFIRM);
         let confirm = span("confirm", is_slow.then_some(CONFIRM));
         // Only HTTP lets a server decline an idle connection.
-        let watches = self.watch_connection || protocol != "tcp";
+        let watches = self.watch_connection.unwrap_or(protocol != "tcp");
         let watch = if watches { ", watch_connection: true" } else { "" };
         let keys = format!("name: {protocol}, type: {protocol}{path}{interval}{confirm}{watch}");
         lines.push(format!("  checks:\n    - {{ {keys} }}\n"));
@@ -236,6 +237,7 @@ mod tests {
         for (options, want) in [
             ("", "type: tcp, confirm: 300ms }"),
             ("--watch-connection", "type: tcp, confirm: 300ms, watch_connection: true }"),
+            ("--check http --watch-connection=false", "type: http, confirm: 300ms }"),
             ("--check https", "type: https, confirm: 300ms, watch_connection: true }"),
             ("--check http --interval 1s", "type: http, interval: 1s, watch_connection: true }"),
         ] {
