@@ -426,7 +426,11 @@ impl ServiceForm {
                 timeouts.push(format!("checks[{name}].timeout"));
             }
         }
-        self.failover.mode = self.failover.mode.or(Some(mode));
+        // Only the failover policy has moves between pools that these modes could hold.
+        let holds_moves = matches!(mode, ModeWord::Approve | ModeWord::Manual);
+        if !holds_moves || self.policy == PolicyForm::Failover {
+            self.failover.mode.get_or_insert(mode);
+        }
         Ok(timeouts)
     }
 

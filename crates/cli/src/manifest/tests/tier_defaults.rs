@@ -57,3 +57,11 @@ fn a_timeout_beyond_the_interval_of_the_tier_names_the_tier() {
     let error = refusal("type: tcp, timeout: 8s, interval: 5s");
     assert!(!error.contains("tier"), "{error}");
 }
+
+#[test]
+fn a_tier_holds_no_moves_of_a_policy_without_an_active_pool() {
+    for (tier, mode) in [(2, Mode::Enforce), (3, Mode::Enforce), (4, Mode::Observe)] {
+        let text = format!("{SERVICE}  tier: {tier}\n  tier_defaults: true\n  policy: weighted\n");
+        assert_eq!(resolved(&text).1, mode, "tier {tier}");
+    }
+}
