@@ -54,12 +54,16 @@ pub(super) fn json(value: Value) -> Value {
     }
 }
 
-/// Webhook bodies and hook parameters are never sealed, but people put keys in them.
+/// Webhook bodies, URL suffixes and hook parameters are never sealed, but people put keys in them.
 fn field((key, value): (String, Value)) -> (String, Value) {
     let value = match (key.as_str(), value) {
         ("body", Value::String(body)) if !body.is_empty() => Value::from(SECRET),
         ("parameters", Value::Object(all)) => {
             all.into_iter().map(|(name, _)| (name, Value::from(SECRET))).collect()
+        }
+        ("on_acknowledged" | "on_resolved", Value::Object(mut request)) => {
+            request.entry("path").and_modify(|path| *path = Value::from(SECRET));
+            json(Value::Object(request))
         }
         (_, other) => json(other),
     };
@@ -139,7 +143,8 @@ mod tests {
         let spec = |value: &str| {
             serde_json::json!({
                 "body": value,
-                "on_resolved": { "body": value, "path": "/close" },
+                "on_resolved": { "body": value, "path": value },
+            "on_acknowledged": { "path": value },
                 "steps": [{ "parameters": { "password": value } }],
             })
         };

@@ -9,15 +9,27 @@ use crate::output::SECRET;
 
 /// Cuts a message after the kind of a failed probe or request. An HTTP status code is kept.
 pub(super) fn removed(message: &str) -> String {
+    let message = &without_reply(message);
     let mut colons = message.match_indices(": ").map(|(at, _)| at);
     let Some(at) = colons.find(|at| precedes_details(&message[..*at])) else {
-        return message.to_owned();
+        return message.clone();
     };
     let (before, details) = (&message[..at], &message[at + 2..]);
     match details.strip_prefix("status ").and_then(|rest| rest.split_once(", expected ")) {
         Some((code, _)) if is_status_code(code) => format!("{before}: status {code}, {SECRET}"),
         _ => format!("{before}: {SECRET}"),
     }
+}
+
+/// Cuts a message after the HTTP, gRPC or SMTP status with which a server responded.
+fn without_reply(message: &str) -> String {
+    let cut = message.match_indices("responded ").find_map(|(at, verb)| {
+        let (before, reply) = message.split_at(at + verb.len());
+        let (status, rest) = reply.split_at(reply.find(|c| !is_word_character(c))?);
+        // Our own explanation follows a comma.
+        (!rest.starts_with(',')).then(|| format!("{before}{status}: {SECRET}"))
+    });
+    cut.unwrap_or_else(|| message.to_owned())
 }
 
 /// Whether a text ends with the kind of a probe's failure, an abstention or a refused request.
@@ -30,13 +42,15 @@ fn precedes_details(text: &str) -> bool {
     let is_failure = pb::Phase::from_str_name(&name("PHASE", previous)).is_some()
         && pb::FailureKind::from_str_name(&name("FAILURE_KIND", last)).is_some();
     let is_abstention = pb::AbstentionKind::from_str_name(&name("ABSTENTION_KIND", last)).is_some();
-    is_failure
-        || (starts_clause && (is_abstention || last == "response"))
-        || (previous == "responded" && is_status_code(last))
+    is_failure || (starts_clause && (is_abstention || last == "response"))
 }
 
 fn split_last_word(text: &str) -> (&str, &str) {
-    text.split_at(text.trim_end_matches(|c: char| c.is_ascii_alphanumeric() || c == '_').len())
+    text.split_at(text.trim_end_matches(is_word_character).len())
+}
+
+fn is_word_character(c: char) -> bool {
+    c.is_ascii_alphanumeric() || c == '_'
 }
 
 fn is_status_code(word: &str) -> bool {
@@ -85,6 +99,12 @@ mod tests {
         for (message, expected) in [
             ("assert status: status 503, expected 200", "assert status: status 503, (secret)"),
             ("hook h: it responded 500: hunter2", "hook h: it responded 500: (secret)"),
+            ("it responded NOT_FOUND: hunter2", "it responded NOT_FOUND: (secret)"),
+            ("it responded 550-hunter2 is unknown", "it responded 550: (secret)"),
+            (
+                "it responded 302, and it responded 500: hunter2",
+                "it responded 302, and it responded 500: (secret)",
+            ),
             ("check the url; response: hunter2", "check the url; response: (secret)"),
             ("eu → us: the context is invalid: no ca", "eu → us: the context is invalid: no ca"),
         ] {
