@@ -126,8 +126,13 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let ttl = current(&client, &service).await?;
     let set_at = Timestamp(order.expires_at_ms).before(args.lasting);
     let safe_at = safe_at(&ttl, set_at, published_at);
+    let outlook = if safe_at.0 < order.expires_at_ms {
+        "safe to cut over at"
+    } else {
+        "use a longer --for: the override ends before the old TTL expires at"
+    };
     let text = format!(
-        "service {service} has TTL {} until {} (override {})\nsafe to cut over at {}",
+        "service {service} has TTL {} until {} (override {})\n{outlook} {}",
         humanize::seconds(to),
         humanize::moment(order.expires_at_ms),
         order.id,
@@ -140,6 +145,14 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     session.out.page(&Page::line(data, text))?;
     if !args.detach {
         wait_until(safe_at).await;
+        check_still_low(
+            &client,
+            &service,
+            &ttl,
+            to.max(ttl.served_ms),
+            "it is not safe to cut over",
+        )
+        .await?;
         note("the old TTL has expired: every resolver that honours TTLs queries again");
     }
     Ok(Exit::Success)
@@ -161,14 +174,16 @@ pub(crate) async fn lower_for_cutover(
     let floor = Duration::from_millis(settings.ttl_floor_ms);
     let (short, calm) = (short_ttl(dns, floor), calm_ttl(dns, floor));
     // A longer TTL may still be cached, if the manifest was changed recently.
-    let mut safe = Timestamp(current(&client, id).await?.forgotten_at_ms);
+    let mut ttl = current(&client, id).await?;
+    let mut safe = Timestamp(ttl.forgotten_at_ms);
     if short < calm {
         let lasting = calm.max(safe.since(clock::now())) + LOW_AFTER_CUTOVER;
         let order = set(&client, id, millis(short), lasting, reason).await?;
         client.begin_again();
         let published_at = published(&client, dns.name.as_str(), order.index).await?;
         let set_at = Timestamp(order.expires_at_ms).before(lasting);
-        safe = safe_at(&current(&client, id).await?, set_at, published_at);
+        ttl = current(&client, id).await?;
+        safe = safe_at(&ttl, set_at, published_at);
         // An override that is left behind expires by itself, so this must not stop the cutover.
         if let Err(failure) = Box::pin(clear_superseded(&client, id, order.id)).await {
             note(&format!("an earlier TTL override may remain: {}", failure.message()));
@@ -187,11 +202,27 @@ pub(crate) async fn lower_for_cutover(
         ));
         wait_until(safe).await;
     }
-    if current(&client, id).await?.served_ms > millis(short) {
-        let message = format!("no traffic was moved: the TTL of service {id} rose during the wait");
+    check_still_low(&client, id, &ttl, millis(short), "no traffic was moved").await
+}
+
+/// Checks after a wait that no cache has received a TTL above `low_ms` since `before` was read.
+async fn check_still_low(
+    client: &Client,
+    id: &ServiceId,
+    before: &pb::Ttl,
+    low_ms: u64,
+    consequence: &str,
+) -> Result<(), Failure> {
+    if has_risen(before, &current(client, id).await?, low_ms, clock::now()) {
+        let message = format!("{consequence}: the TTL of service {id} rose during the wait");
         return Err(Failure::error(message).next(format!("holdfast events --service {id}")));
     }
     Ok(())
+}
+
+/// Whether the TTL is above `low_ms`, or was in between and is still cached.
+fn has_risen(before: &pb::Ttl, after: &pb::Ttl, low_ms: u64, now: Timestamp) -> bool {
+    after.served_ms > low_ms || after.forgotten_at_ms > before.forgotten_at_ms.max(now.0 + low_ms)
 }
 
 /// Clears the TTL overrides that the one with the id `newest` supersedes.
@@ -363,6 +394,16 @@ mod tests {
         // Ordered at 100 s with 300 s told, so the group forgets at 400 s; the last agent was seen at 102 s.
         let safe = safe_at(&ttl(400 * SECOND), Timestamp(100 * SECOND), Timestamp(102 * SECOND));
         assert_eq!(safe, Timestamp(402 * SECOND));
+    }
+
+    #[test]
+    fn a_ttl_that_rose_during_the_wait_is_noticed_although_it_is_low_again() {
+        let before = ttl(400 * SECOND);
+        let rose = |after| has_risen(&before, &after, 5 * SECOND, Timestamp(400 * SECOND));
+        assert!(!rose(ttl(400 * SECOND)));
+        assert!(!rose(ttl(404 * SECOND)), "no answer is cached for longer than the low TTL");
+        assert!(rose(ttl(600 * SECOND)));
+        assert!(rose(pb::Ttl { served_ms: 300 * SECOND, ..ttl(400 * SECOND) }));
     }
 
     #[test]
