@@ -21,6 +21,8 @@ const JOURNEY: &str = "journey";
 const TOLERANCE: f64 = 1e-9;
 /// Dependencies that a finding names.
 const MOST_NAMED: usize = 5;
+/// Shared dependencies of a journey that count, the weakest first. Each doubles the work.
+const MOST_SHARED: usize = 8;
 
 /// An SLO with its effective target.
 #[derive(Debug, Clone, Copy)]
@@ -118,6 +120,27 @@ impl<'a> Graph<'a> {
         })
     }
 
+    /// Returns the probability that a journey works. A dependency of several of its services counts once.
+    fn allowed_by(&self, journey: &'a Journey) -> f64 {
+        let mut dependants: BTreeMap<(&ServiceId, Percent), Vec<usize>> = BTreeMap::new();
+        for (place, id) in journey.services.iter().enumerate() {
+            let own = self.promised(id).map(|target| BTreeMap::from([(id, target)]));
+            for needed in own.unwrap_or_else(|| self.upstreams(id)) {
+                dependants.entry(needed).or_default().push(place);
+            }
+        }
+        let (mut own, mut shared) = (vec![1.0; journey.services.len()], Vec::new());
+        for ((_, target), places) in dependants {
+            match places[..] {
+                [only] => own[only] *= target.ratio(),
+                _ => shared.push((target, places)),
+            }
+        }
+        shared.sort();
+        shared.truncate(MOST_SHARED);
+        with_shared(journey, &own, &shared)
+    }
+
     fn beyond_journey(&self, one: &Objective<'a>) -> Option<Finding> {
         let (name, target, wanted) = (one.name, one.target, one.slo.labels.get(JOURNEY)?);
         let Some((_, journey)) =
@@ -127,10 +150,7 @@ impl<'a> Graph<'a> {
             let next = "correct its label `journey`, or define the journey in the same group";
             return Some(one.finding(Kind::SloTarget, text, next));
         };
-        let expected = journey.services.iter().map(|id| {
-            self.promised(id).map_or_else(|| serial(&self.upstreams(id)), Percent::ratio)
-        });
-        let allowed = composite(journey, &expected.collect::<Vec<f64>>());
+        let allowed = self.allowed_by(journey);
         let is_comparable = one.slo.indicator != Indicator::Latency;
         (is_comparable && target.ratio() > allowed + TOLERANCE).then(|| {
             let allowed = percent(allowed);
@@ -145,6 +165,19 @@ impl<'a> Graph<'a> {
 /// Returns the availability of services that are all needed.
 fn serial(targets: &BTreeMap<&ServiceId, Percent>) -> f64 {
     targets.values().map(|target| target.ratio()).product()
+}
+
+/// As [`composite`], with dependencies whose failure takes down the services at several places.
+fn with_shared(journey: &Journey, own: &[f64], shared: &[(Percent, Vec<usize>)]) -> f64 {
+    let Some(((target, places), rest)) = shared.split_first() else {
+        return composite(journey, own);
+    };
+    let mut failed = own.to_vec();
+    for place in places {
+        failed[*place] = 0.0;
+    }
+    let up = target.ratio();
+    up * with_shared(journey, own, rest) + (1.0 - up) * with_shared(journey, &failed, rest)
 }
 
 /// Returns the probability that a journey works, from that of each of its services in order.
@@ -275,6 +308,22 @@ pub(super) mod tests {
         assert_eq!(with("checkout", either), [""; 0]);
         let missing = "SLO orders names journey checkout, which does not exist";
         assert_eq!(with("other", both()), [missing]);
+    }
+
+    #[test]
+    fn a_dependency_of_several_services_of_a_journey_counts_once() {
+        let (db, both) = ("{ service: db }", "{ service: db }, { service: pay }");
+        let all =
+            [cluster(&[("a", db, 0.0), ("b", both, 0.0), ("db", "", 99.0), ("pay", "", 90.0)])];
+        for (rule, expected) in [
+            (json!({ "services": ["a", "b"] }), 0.99 * 0.9),
+            (json!({ "services": ["a", "b"], "at_least": 1 }), 0.99),
+            (json!({ "services": ["a", "db"] }), 0.99),
+        ] {
+            let journey: Journey = serde_json::from_value(rule).expect("a journey");
+            let computed = Graph::of(&all).allowed_by(&journey);
+            assert!((computed - expected).abs() < TOLERANCE, "{journey:?}: {computed}");
+        }
     }
 
     #[test]
