@@ -2,13 +2,13 @@
 //!
 //! A region is evacuated while an evacuation drains one of its pools, so this stores nothing of its
 //! own. Only pools without clients are drained here. No traffic moves, and so neither a pause nor a
-//! safety rule applies. A service leaves the evacuation when its last drained pool is removed.
+//! safety rule applies. A service leaves the evacuation with its last pool in the region.
 
 use alloc::vec::Vec;
 
 use holdfast_failover::placement::{EVACUATE, GuidanceChange, ServicePlacement};
 use holdfast_ops::resource::Direction;
-use holdfast_types::id::{RegionName, ServiceId};
+use holdfast_types::id::{PoolName, RegionName, ServiceId};
 use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
 use holdfast_types::spec::{Pool, Service};
 
@@ -54,6 +54,11 @@ impl State {
                 && !is_served
                 && old.is_none_or(|old| !old.pools.iter().any(is_same))
         };
+        let mut layout = self.present_layout(id);
+        // A drain that followed its pool to another region would evacuate that region.
+        layout
+            .drained
+            .retain(|name| old.is_none_or(|old| region_of(old, name) == region_of(spec, name)));
         // The former pools count too, because this service may have replaced the only drained one.
         let evacuation_of = |region: &RegionName| {
             let former = old.and_then(|old| evacuating(service, old, region));
@@ -63,18 +68,17 @@ impl State {
             .pools
             .iter()
             .filter(|pool| pool.region.iter().any(|it| self.index.regions.is_evacuated(it)))
-            .filter(|pool| is_new(pool) && !service.guidance.drains(&pool.name))
+            .filter(|pool| is_new(pool) && !layout.drained.contains(&pool.name))
             .filter_map(|pool| Some((pool, evacuation_of(pool.region.as_ref()?)?)))
             .collect();
         let evacuation = own.or(found.first().map(|(_, placed)| *placed))?;
-        let mut layout = self.present_layout(id);
         layout.drained.extend(found.iter().map(|(pool, _)| pool.name.clone()));
         if own.is_some_and(|placed| placed.layout == layout) {
             return None;
         }
         let plan = evacuation.plan.clone();
         if layout.drained.is_empty() {
-            let reason = "its pools in the evacuated region were removed".into();
+            let reason = "it has no pool left in the evacuated region".into();
             return Some(GuidanceChange::Unplaced { plan, back: None, reason });
         }
         // A service without another pool stays.
@@ -109,4 +113,8 @@ fn evacuating<'a>(
     let mut local = spec.pools.iter().filter(|pool| pool.region.as_ref() == Some(region));
     let is_evacuated = local.any(|pool| service.guidance.evacuates(&pool.name));
     service.guidance.placement.as_deref().filter(|_| is_evacuated)
+}
+
+fn region_of<'a>(spec: &'a Service, name: &PoolName) -> Option<&'a RegionName> {
+    spec.pools.iter().find(|pool| pool.name == *name)?.region.as_ref()
 }

@@ -99,10 +99,6 @@ fn a_service_leaves_the_evacuation_with_its_last_drained_pool() {
 #[test]
 fn the_only_drained_pool_stays_drained_under_a_new_name() {
     let mut site = evacuated();
-    let others = site.state.data.services.keys().filter(|id| id.name() != "db");
-    for id in others.cloned().collect::<Vec<_>>() {
-        apply(&mut site, with_ap(id.name(), "ap"));
-    }
     assert!(!apply(&mut site, with_ap("db", "eu")));
     assert!(site.service("db").guidance.evacuates(&named("ap")));
     assert!(apply(&mut site, declared("late")), "the region is still evacuated");
@@ -115,9 +111,16 @@ fn the_drain_of_a_removed_pool_does_not_fail_the_next_evacuation() {
     *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS - 1;
     assert!(apply(&mut site, with_ap("db", "ap")), "that version keeps the drain");
     *site.state.data.unindexed().logic_version = EVACUATION_OF_NEW_POOLS;
-    site.start(eu(true)).expect("possible");
-    site.pass(10 * MINUTE);
     let us = RunOf::Region { region: named("us"), to: None, back: false, wave_size: None };
     site.start(us).expect("possible");
     assert!(site.service("db").guidance.evacuates(&named("us")));
+}
+
+#[test]
+fn a_pool_that_moves_to_another_region_does_not_evacuate_it() {
+    let (mut site, mut moved) = (evacuated(), declared("db"));
+    moved.pools[0].region = Some(named("ap"));
+    assert!(!apply(&mut site, moved));
+    apply(&mut site, with_ap("late", "ap"));
+    assert_eq!(site.service("late").guidance.placement, None);
 }
