@@ -55,10 +55,10 @@ fn a_token_works_once_and_a_join_that_died_is_finished() -> Result<()> {
         one_of_two_wins(&scene.cluster, &dir)?;
 
         token(&scene.cluster, &dir, "1s")?;
-        let revoked =
-            scene.cluster.cli(&["audit", "search", "--kind", "certificate.revoked"])?.ok()?;
-        ensure!(revoked.contains("agent a4"), "the winner keeps a certificate: {revoked}");
-        poll::until("the end of the token", LIMIT, || {
+        poll::until("the revocation and the end of the token", LIMIT, || {
+            let revoked =
+                scene.cluster.cli(&["audit", "search", "--kind", "certificate.revoked"])?.ok()?;
+            ensure!(revoked.contains("agent a4"), "the winner keeps a certificate: {revoked}");
             let ended = scene.cluster.cli(&["audit", "search", "--kind", "join.ended"])?.ok()?;
             ensure!(ended.contains("expired"), "{ended}");
             Ok(())
