@@ -144,7 +144,7 @@ mod tests {
             serde_json::json!({
                 "body": value,
                 "on_resolved": { "body": value, "path": value },
-            "on_acknowledged": { "path": value },
+                "on_acknowledged": { "path": value },
                 "steps": [{ "parameters": { "password": value } }],
             })
         };
