@@ -60,7 +60,7 @@ def own_cluster(lab: Lab) -> None:
 
 
 def lagging_agent(lab: Lab) -> None:
-    until("a3 to have stored its view", lambda: b"orders" in (lab.dir / "a3/answers.lkg").read_bytes())
+    until("a3 to have stored its view", lambda: b"orders" in (lab.dir / "a3/answers.lkg.full").read_bytes())
     lab.kill("a3")
     loads = start_clients(lab)
     for name in ("shop", "orders"):

@@ -331,7 +331,7 @@ fn agents_that_are_killed_on_full_disks_start_and_fail_over() -> Result<()> {
 /// Whether the file that this agent answers from after a restart answers this address. It has both, and the one that is
 /// answered once more.
 fn keeps(cluster: &Cluster, place: usize, [answered, other]: [Ipv4Addr; 2]) -> Result<()> {
-    let file = std::fs::read(cluster.nodes()[place].data().join("answers.lkg"))?;
+    let file = std::fs::read(cluster.nodes()[place].data().join("answers.lkg.full"))?;
     let count =
         |address: Ipv4Addr| file.windows(4).filter(|bytes| *bytes == address.octets()).count();
     let kept = count(answered) > count(other);
@@ -393,7 +393,7 @@ fn a_failover_on_full_disks_is_answered_after_a_restart_without_a_quorum() -> Re
         }
 
         // One of them has lost the room that it kept.
-        std::fs::remove_file(scene.cluster.nodes()[HURT].data().join("answers.lkg.new"))?;
+        std::fs::remove_file(scene.cluster.nodes()[HURT].data().join("answers.lkg.full.new"))?;
         std::fs::remove_file(&fillers[HURT])?;
         disks[HURT].fill_up()?;
         for place in 0..3 {

@@ -97,7 +97,7 @@ fn check_replay(scene: &mut Scene, pin: &str) -> Result<()> {
     reader(scene).does(&added)?;
     poll::until("the new endpoint in the last-known-good files", LIMIT, || {
         for node in scene.cluster.nodes() {
-            let file = std::fs::read(node.data().join("answers.lkg"))?;
+            let file = std::fs::read(node.data().join("answers.lkg.full"))?;
             ensure!(String::from_utf8_lossy(&file).contains("latecomer"), "a file lacks it");
         }
         Ok(())

@@ -21,7 +21,7 @@ mod region_host;
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -66,6 +66,8 @@ use crate::telemetry::node_status::{self, AgentFacts, StatusSources};
 use crate::telemetry::{Exposition, http, self_checks};
 use crate::zones::dynamic_updates::Updates;
 
+/// A last-known-good view that answers as the one before is written at most this often.
+const LKG_EVERY: Duration = Duration::from_millis(500);
 /// In the data directory, once an agent has lived there.
 const IDENTITY: [&str; 2] = ["raft/identity", "raft/identity.copy"];
 /// Whether an agent has lived in this data directory.
@@ -74,8 +76,13 @@ fn is_known(data_dir: &Path) -> bool {
 }
 
 /// Where the last view is kept.
-pub(crate) fn last_known_good(config: &AgentConfig) -> PathBuf {
-    config.node.data_dir.join("answers.lkg")
+pub(crate) fn last_known_good(config: &AgentConfig) -> holdfast_dns::LastKnownGood {
+    holdfast_dns::LastKnownGood {
+        path: config.node.data_dir.join("answers.lkg"),
+        cluster: config.cluster.id.clone(),
+        group: config.cluster.group,
+        min_interval: LKG_EVERY,
+    }
 }
 
 /// Everything of an agent but DNS, which outlives it.

@@ -10,7 +10,7 @@ use holdfast_api::node::{Addresses, NodeFacts, NodeIdentity, ReadinessPart, Task
 use holdfast_audit::AuditCheckpoint;
 use holdfast_dns::{
     ChaosConfig, CookieSecret, DnsConfig, DnsServer, EncryptedConfig, Geo, Inherited,
-    LastKnownGood, SigningContext, Transfers, XdpFallback,
+    SigningContext, Transfers, XdpFallback,
 };
 use holdfast_failover::answers::Answers;
 use holdfast_failover::recovery_time::GroupTimes;
@@ -38,8 +38,6 @@ use crate::supervisor::restart::{FIRST_PAUSE, LONGEST_PAUSE};
 use crate::telemetry;
 use crate::telemetry::node_status::AgentFacts;
 
-/// A last-known-good view that answers as the one before is written at most this often.
-const LKG_EVERY: Duration = Duration::from_millis(500);
 /// A new certificate of encrypted DNS is seen after this time at most.
 const CERTIFICATE_EVERY: Duration = Duration::from_secs(10);
 /// An agent that is told to stop answers DNS for so long at most, whatever its disk does.
@@ -231,12 +229,7 @@ async fn start_dns(
             version: config.dns.version.clone(),
             hostname: config.dns.hostname.clone(),
         },
-        last_known_good: Some(LastKnownGood {
-            path: last_known_good(config),
-            cluster: config.cluster.id.clone(),
-            group: config.cluster.group,
-            min_interval: LKG_EVERY,
-        }),
+        last_known_good: Some(last_known_good(config)),
         query_log: config.dns.query_log.clone(),
         encrypted: config.dns.tls.as_ref().map(encrypted_config),
         streams: Some(transfers),

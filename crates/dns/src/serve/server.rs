@@ -40,7 +40,6 @@ use crate::serve::udp::UdpLoop;
 use crate::serve::udp_thread::{UdpThread, Wake};
 use crate::serve::xdp::{InterfaceSupervisor, XdpShared, XdpStatus};
 use crate::view::lane_files::LaneFiles;
-use crate::view::lkg;
 use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk, explained};
 use crate::view::presign::Presigner;
 use crate::view::publish::AnswersSource;
@@ -488,7 +487,7 @@ impl Start {
 
 /// Lets a lane answer from its file.
 fn restore(source: &AnswersSource, file: &LastKnownGood) {
-    match lkg::load(&file.path, &file.cluster, file.group) {
+    match file.load() {
         Ok(Some(answers)) => {
             tracing::info!(
                 group = file.group.0,

@@ -4,8 +4,7 @@
 //! format, and a writer of its own. All are loaded before a socket is open. The file of a lane
 //! that was dropped is removed.
 
-use std::collections::BTreeMap;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_types::GroupId;
 use tokio::sync::watch;
@@ -13,6 +12,7 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::view::lkg;
+use crate::view::lkg_copy::FULL;
 use crate::view::lkg_writer::{LastKnownGood, LkgWriter, OnDisk};
 use crate::view::publish::AnswersSource;
 
@@ -32,11 +32,13 @@ impl LastKnownGood {
         let name = self.path.file_name().unwrap_or_default().to_string_lossy();
         let group_of = |entry: std::fs::DirEntry| {
             let found = entry.file_name().into_string().ok()?;
+            let found = found.strip_suffix(FULL).unwrap_or(&found);
             let id = found.strip_prefix(&*name)?.strip_prefix(INFIX)?.parse().ok()?;
             Some(GroupId(id)).filter(|group| group.is_regional())
         };
         let entries = std::fs::read_dir(lkg::directory_of(&self.path)).into_iter().flatten();
-        entries.flatten().filter_map(group_of).map(|group| self.of_lane(group)).collect()
+        let groups: BTreeSet<_> = entries.flatten().filter_map(group_of).collect();
+        groups.into_iter().map(|group| self.of_lane(group)).collect()
     }
 }
 
@@ -106,8 +108,10 @@ impl LaneFiles {
             stop.cancel();
             let _ = writer.await;
             self.on_disk.send_modify(|all| drop(all.remove(&group)));
-            let path = self.global.of_lane(group).path;
-            let _ = tokio::task::spawn_blocking(move || remove(path)).await;
+            let file = self.global.of_lane(group);
+            let paths = [file.path.clone(), file.full_path()];
+            let _ =
+                tokio::task::spawn_blocking(move || paths.into_iter().for_each(lkg::remove)).await;
         }
     }
 }
@@ -116,16 +120,4 @@ impl LaneFiles {
 fn lanes_of(source: &AnswersSource) -> BTreeMap<GroupId, AnswersSource> {
     let groups = source.groups().into_iter().filter(|group| group.is_regional());
     groups.filter_map(|group| Some((group, source.of_group(group)?))).collect()
-}
-
-fn remove(path: PathBuf) {
-    for path in [lkg::beside(&path), path] {
-        match std::fs::remove_file(&path) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
-                let path = path.display();
-                tracing::warn!(%path, %error, "the file of a removed group stays; remove it");
-            }
-            _ => {}
-        }
-    }
 }

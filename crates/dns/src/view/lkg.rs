@@ -256,6 +256,15 @@ pub fn load(path: &Path, cluster: &str, group: GroupId) -> Result<Option<Answers
     Ok(Some(answers))
 }
 
+/// Reads the generation and index of a file without verifying it. Blocks on the disk.
+pub(super) fn peek_position(path: &Path) -> Option<(u64, u64)> {
+    let mut bytes = Vec::new();
+    File::open(path).ok()?.take(BUFFER as u64).read_to_end(&mut bytes).ok()?;
+    let (head, _) = stored::decode_part(bytes.get(PREFIX..)?, 1)?;
+    let (_, _, generation, index): (String, GroupId, _, _) = head;
+    Some((generation, index))
+}
+
 /// The bytes of a view as a file has them, with their checksum.
 pub fn pack(cluster: &str, answers: &Answers) -> Result<Vec<u8>, LkgError> {
     encode(cluster, answers)
@@ -281,6 +290,19 @@ pub(crate) fn beside(path: &Path) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
     name.push(".new");
     path.with_file_name(name)
+}
+
+/// Removes a file and its reserved space.
+pub(super) fn remove(path: PathBuf) {
+    for path in [beside(&path), path] {
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                let path = path.display();
+                tracing::warn!(%path, %error, "cannot remove an unused last-known-good file");
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Opens the file that is written next, with all the room it has.
@@ -365,11 +387,15 @@ fn room(file: &fs::Metadata) -> u64 {
     file.blocks() * 512
 }
 
+/// Returns `true` if a view has data for integrations, which needs logic version 18.
+pub(super) fn has_serving(answers: &Answers) -> bool {
+    answers.external.values().chain(answers.names.values()).any(|name| name.serving.is_some())
+}
+
 fn encode(cluster: &str, answers: &Answers) -> Result<Vec<u8>, LkgError> {
     let (content, version) = ((cluster, answers), answers.logic_version.max(1));
     // Both give the same bytes, but the first pass of `encode` is in vain if a name has new parts.
-    let has_new_parts = answers.names.values().any(|name| name.serving.is_some());
-    let Encoded { bytes: body, version, .. } = match has_new_parts {
+    let Encoded { bytes: body, version, .. } = match has_serving(answers) {
         true => stored::encode_whole(&content, version),
         false => stored::encode(&content, version),
     };

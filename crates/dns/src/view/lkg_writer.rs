@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::metric;
-use crate::view::lkg::{self, LkgError, Saved};
+use crate::view::lkg::{LkgError, Saved};
 use crate::view::publish::{AnswersSource, Position, Published};
 
 /// The pause after a write, as a multiple of its duration.
@@ -43,7 +43,7 @@ const LONGEST_SPACING: Duration = Duration::from_secs(5);
 /// The pause after the first failure. Each further failure doubles it.
 const FIRST_RETRY: Duration = Duration::from_secs(1);
 /// The longest pause after a failure.
-const LAST_RETRY: Duration = Duration::from_secs(10);
+pub(super) const LAST_RETRY: Duration = Duration::from_secs(10);
 
 /// The last-known-good file, and how often it is written.
 #[derive(Debug, Clone)]
@@ -145,6 +145,8 @@ pub(crate) struct LkgWriter {
     failures: u32,
     /// The least pause after the next write.
     least_pause: Duration,
+    /// The last saved view that changed an answer, for the copy that earlier releases read.
+    to_copy: watch::Sender<Arc<Answers>>,
 }
 
 impl LkgWriter {
@@ -159,6 +161,7 @@ impl LkgWriter {
             awaited: Arc::default(),
             failures: 0,
             least_pause,
+            to_copy: watch::Sender::default(),
         }
     }
 
@@ -168,7 +171,12 @@ impl LkgWriter {
     }
 
     /// Writes new views until `shutdown`, and then the last one.
-    pub(crate) async fn run(mut self, shutdown: CancellationToken) {
+    pub(crate) async fn run(self, shutdown: CancellationToken) {
+        let copying = self.file.clone().keep_copy(self.to_copy.subscribe(), shutdown.clone());
+        tokio::join!(self.write_views(shutdown), copying);
+    }
+
+    async fn write_views(mut self, shutdown: CancellationToken) {
         let mut changes = self.source.changes();
         loop {
             changes.mark_unchanged();
@@ -233,10 +241,11 @@ impl LkgWriter {
     ///
     /// Views share their equal parts, so the cost depends only on the changes.
     fn answers_otherwise(&self) -> bool {
-        let Some(newest) = self.newest() else { return false };
-        let (newest, written) =
-            (newest.agreed(), self.written.as_ref().map(|(_, answers)| answers));
-        written.is_none_or(|on_disk| {
+        self.newest().is_some_and(|newest| self.differs(newest.agreed()))
+    }
+
+    fn differs(&self, newest: &Answers) -> bool {
+        self.written.as_ref().is_none_or(|(_, on_disk)| {
             on_disk.names != newest.names
                 || on_disk.external != newest.external
                 || on_disk.zones != newest.zones
@@ -274,17 +283,18 @@ impl LkgWriter {
     }
 
     async fn write(&mut self, newest: Arc<Published>) -> Result<(), LkgError> {
-        let (path, cluster) = (self.file.path.clone(), self.file.cluster.clone());
         let (source, answers) = (self.source.clone(), self.source.for_file(&newest));
-        let previous = self.saved.take();
-        let write = move || {
-            lkg::save_after(previous.as_ref(), &path, &cluster, &answers)
-                .inspect(|_| source.note_filed(answers))
-        };
+        let changed = self.differs(newest.agreed()).then(|| Arc::clone(&answers));
+        let (file, previous) = (self.file.clone(), self.saved.take());
+        let write =
+            move || file.save(previous.as_ref(), &answers).inspect(|_| source.note_filed(answers));
         let written = tokio::task::spawn_blocking(write).await;
         let saved =
             written.map_err(|panicked| LkgError::Encode { why: panicked.to_string() })??;
         self.saved = Some(saved);
+        if let Some(answers) = changed {
+            self.to_copy.send_replace(answers);
+        }
         Ok(())
     }
 }
@@ -311,6 +321,7 @@ mod tests {
     use holdfast_types::{DnsName, Epoch, GroupId};
 
     use super::*;
+    use crate::view::lkg;
     use crate::view::publish::{Publisher, channel};
 
     const INTERVAL: Duration = Duration::from_secs(10);

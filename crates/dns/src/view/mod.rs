@@ -8,6 +8,7 @@ pub(crate) mod lane_files;
 pub(crate) mod leases;
 pub mod lkg;
 mod lkg_body;
+mod lkg_copy;
 pub(crate) mod lkg_writer;
 pub(crate) mod presign;
 pub(crate) mod publish;
