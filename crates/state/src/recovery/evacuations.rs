@@ -1,8 +1,9 @@
 //! Extends an evacuation to the pools that are added to its region later.
 //!
 //! A region is evacuated while an evacuation drains one of its pools, so this stores nothing of its
-//! own. Only pools without clients are drained here. No traffic moves, and so neither a pause nor a
-//! safety rule applies. A service leaves the evacuation with its last pool in the region.
+//! own. Only pools without clients are drained here, so neither a pause nor a safety rule applies.
+//! A service leaves the evacuation with its last pool in the region. That can move traffic, as any
+//! other change of its pools can.
 
 use alloc::vec::Vec;
 
@@ -54,15 +55,18 @@ impl State {
                 && !is_served
                 && old.is_none_or(|old| !old.pools.iter().any(is_same))
         };
-        let mut layout = self.present_layout(id);
+        let mut layout = self.present_layout(service);
         // A drain that followed its pool to another region would evacuate that region.
         layout
             .drained
             .retain(|name| old.is_none_or(|old| region_of(old, name) == region_of(spec, name)));
         // The former pools count too, because this service may have replaced the only drained one.
         let evacuation_of = |region: &RegionName| {
+            if self.is_returning(region) {
+                return None;
+            }
             let former = old.and_then(|old| evacuating(service, old, region));
-            former.or_else(|| self.evacuation_of(region)).filter(|_| !self.is_returning(region))
+            former.or_else(|| self.evacuation_of(region))
         };
         let found: Vec<(&Pool, &ServicePlacement)> = spec
             .pools
@@ -88,7 +92,7 @@ impl State {
 
     /// Returns a placement that evacuates a region.
     fn evacuation_of(&self, region: &RegionName) -> Option<&ServicePlacement> {
-        self.index.regions.services(region).find_map(|id| {
+        self.index.regions.evacuated(region).find_map(|id| {
             let service = self.data.services.get(id)?;
             evacuating(service, &service.spec, region)
         })

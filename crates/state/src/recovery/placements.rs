@@ -350,7 +350,7 @@ impl ServiceState {
         self.spec.failover.mode != Mode::Observe && leader.is_none()
     }
 
-    fn pool_named(&self, name: &PoolName) -> Option<&Pool> {
+    pub(crate) fn pool_named(&self, name: &PoolName) -> Option<&Pool> {
         self.spec.pools.iter().find(|pool| pool.name == *name)
     }
 

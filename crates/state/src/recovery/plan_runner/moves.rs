@@ -16,19 +16,18 @@ use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
 use super::NEXT_ENTRY;
 use super::gates::enough;
 use super::tasks::{AGAIN_AFTER, Progress, TaskContext, done_if};
-use crate::State;
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::QUERY;
 use crate::recovery::run::{FormerPlace, PlanRun, RunTarget, StepTask};
+use crate::{ServiceState, State};
 
 impl State {
     /// Returns the layout of a service, without the pools that were removed since it was set.
-    pub(crate) fn present_layout(&self, id: &ServiceId) -> PoolLayout {
-        let mut layout = self.placement_of(id).map(|it| it.layout.clone()).unwrap_or_default();
-        if self.data.logic_version >= EVACUATION_OF_NEW_POOLS
-            && let Some(service) = self.data.services.get(id)
-        {
-            let exists = |name: &PoolName| service.spec.pools.iter().any(|it| it.name == *name);
+    pub(crate) fn present_layout(&self, service: &ServiceState) -> PoolLayout {
+        let Some(placed) = &service.guidance.placement else { return PoolLayout::default() };
+        let mut layout = placed.layout.clone();
+        if self.data.logic_version >= EVACUATION_OF_NEW_POOLS {
+            let exists = |name: &PoolName| service.pool_named(name).is_some();
             layout.drained.retain(exists);
             if layout.pool.take_if(|pool| !exists(pool)).is_some() {
                 layout.share = 0;
@@ -45,7 +44,8 @@ impl State {
         step: &PlanStep,
         share: u8,
     ) -> PoolLayout {
-        let mut layout = self.present_layout(id);
+        let service = self.data.services.get(id);
+        let mut layout = service.map(|it| self.present_layout(it)).unwrap_or_default();
         if step.r#type == StepType::Drain {
             layout.drained.extend(target.from.iter().cloned());
             if layout.pool.take_if(|pool| target.from.contains(pool)).is_some() {

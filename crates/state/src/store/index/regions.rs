@@ -52,8 +52,8 @@ struct Region {
     counted: usize,
     /// Number of services that have lost the region.
     lost: usize,
-    /// Number of services that an evacuation keeps away from the region.
-    evacuated: usize,
+    /// Services that an evacuation keeps away from the region.
+    evacuated: BTreeSet<ServiceId>,
 }
 
 impl Region {
@@ -64,7 +64,7 @@ impl Region {
 
     /// Returns what the alerts of the region are about: whether it is down, and evacuated.
     fn troubles(&self) -> [bool; 2] {
-        [self.is_down(), self.evacuated > 0]
+        [self.is_down(), !self.evacuated.is_empty()]
     }
 
     /// Replaces what a service has in the region.
@@ -74,8 +74,11 @@ impl Region {
         self.endpoints = self.endpoints + new.endpoints.all - old.endpoints.all;
         self.counted = self.counted + new.endpoints.all.min(1) - old.endpoints.all.min(1);
         self.lost = self.lost + lost(new) - lost(old);
-        self.evacuated =
-            self.evacuated + usize::from(new.is_evacuated) - usize::from(old.is_evacuated);
+        if new.is_evacuated {
+            self.evacuated.insert(id.clone());
+        } else {
+            self.evacuated.remove(id);
+        }
         if after.is_some() {
             self.services.insert(id.clone());
         } else {
@@ -108,7 +111,12 @@ impl RegionIndex {
 
     /// Returns `true` if an evacuation keeps a service away from a region.
     pub(crate) fn is_evacuated(&self, region: &RegionName) -> bool {
-        self.regions.get(region).is_some_and(|region| region.evacuated > 0)
+        self.evacuated(region).next().is_some()
+    }
+
+    /// Returns the services that an evacuation keeps away from a region.
+    pub(crate) fn evacuated(&self, region: &RegionName) -> impl Iterator<Item = &ServiceId> {
+        self.regions.get(region).into_iter().flat_map(|region| &region.evacuated)
     }
 
     /// Returns the regions that are down or evacuated.
