@@ -222,7 +222,12 @@ fn a_lowered_ttl_is_told_and_waited_for() -> Result<()> {
         let orders = cluster.cli(&["dns", "ttl", "list", "-o", "json"])?.json()?;
         ensure!(orders["orders"][0]["service"] == SHOP, "{orders:#}");
         cluster.cli(&["dns", "ttl", "restore", SHOP])?.ok()?;
-        poll::until_equal("the declared TTL again", LIMIT, &8, told)
+        poll::until_equal("the declared TTL again", LIMIT, &8, told)?;
+
+        let line = format!("dns ttl lower {NAME} --for 5s --reason move --detach -o json");
+        let short = cluster.cli(&line.split(' ').collect::<Vec<_>>())?.json()?;
+        ensure!(lowered["long_enough"] == true && short["long_enough"] == false, "{short:#}");
+        Ok(())
     })
 }
 

@@ -126,7 +126,8 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let ttl = current(&client, &service).await?;
     let set_at = Timestamp(order.expires_at_ms).before(args.lasting);
     let safe_at = safe_at(&ttl, set_at, published_at);
-    let outlook = if safe_at.0 < order.expires_at_ms {
+    let long_enough = safe_at.0 < order.expires_at_ms;
+    let outlook = if long_enough {
         "safe to cut over at"
     } else {
         "use a longer --for: the override ends before the old TTL expires at"
@@ -141,6 +142,7 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let data = json!({
         "id": order.id, "service": service.to_string(), "ttl_ms": to, "safe_at_ms": safe_at.0,
         "published_at_ms": published_at.0, "expires_at_ms": order.expires_at_ms,
+        "long_enough": long_enough,
     });
     session.out.page(&Page::line(data, text))?;
     if !args.detach {
