@@ -113,7 +113,7 @@ impl ConnectionPool {
         let Ok(place) = self.room.clone().try_acquire_owned() else {
             if !std::mem::replace(&mut state.has_warned, true) {
                 tracing::warn!(
-                    kept = state.spares.len(),
+                    kept = Descriptors::of_process().spares(),
                     "some checks cannot reuse or watch their connections; raise the limit of open files"
                 );
             }
