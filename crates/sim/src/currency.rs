@@ -13,12 +13,17 @@ use crate::reach::Connectivity;
 
 /// An election, and what a member has missed, take less.
 const CATCH_UP: Duration = Duration::from_secs(5);
+/// The same for the global group above region groups, where an election takes about 3 s. A second one is needed if the
+/// new leader crashes, or if a paused leader returns just before the timeout and then steps down.
+const GLOBAL_CATCH_UP: Duration = Duration::from_secs(8);
 /// What was sent before a cut has arrived and is done after this.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
 
 /// What is known of how far everybody is.
 #[derive(Default)]
 pub(crate) struct Currency {
+    /// Whether [`GLOBAL_CATCH_UP`] applies.
+    pub(crate) has_regions: bool,
     /// When an index was first known to be committed, the oldest first; the first is at least [`CATCH_UP`] ago where
     /// there is one.
     committed: VecDeque<(Instant, u64)>,
@@ -38,21 +43,22 @@ impl Currency {
         committed: u64,
     ) -> Result<(), String> {
         let now = Instant::now();
+        let catch_up = if self.has_regions { GLOBAL_CATCH_UP } else { CATCH_UP };
         if self.committed.back().is_none_or(|(_, newest)| committed > *newest) {
             self.committed.push_back((now, committed));
         }
-        while self.committed.get(1).is_some_and(|(at, _)| now - *at >= CATCH_UP) {
+        while self.committed.get(1).is_some_and(|(at, _)| now - *at >= catch_up) {
             self.committed.pop_front();
         }
         match connectivity {
-            Some((Connectivity::Quorum, lasts)) if lasts >= CATCH_UP => {
+            Some((Connectivity::Quorum, lasts)) if lasts >= catch_up => {
                 self.stuck.remove(&agent);
                 self.asked[0] += 1;
-                let due = self.committed.front().filter(|(at, _)| now - *at >= CATCH_UP);
+                let due = self.committed.front().filter(|(at, _)| now - *at >= catch_up);
                 match due {
                     Some((_, due)) if served < *due => Err(format!(
                         "S5: agent {agent} has been with a quorum for {lasts:?} and serves index {served}; {due} was \
-                         committed {CATCH_UP:?} ago"
+                         committed {catch_up:?} ago"
                     )),
                     _ => Ok(()),
                 }

@@ -55,6 +55,11 @@ pub(crate) async fn script(
         groups.iter().map(|group| group.group).collect(),
         is_sabotaged.then_some(ModelSabotage::ReadOnlyWriter),
     ));
+    if !stage.regions.is_empty() {
+        // A region group accepts hooks only from the global group.
+        let hook = database.borrow().hook_declaration();
+        regions::order(stage, hook).await?;
+    }
     let run = Run { groups, service, database, begun: Instant::now(), healed_at: Cell::default() };
     let result = tokio::select! {
         biased;

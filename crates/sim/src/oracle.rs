@@ -76,8 +76,10 @@ impl std::ops::Add for Tally {
 }
 
 impl Oracle {
-    pub(crate) fn new(trace: Trace, truth: Truth) -> Self {
-        let (state, broken) = (Mutex::default(), watch::Sender::new(None));
+    pub(crate) fn new(trace: Trace, truth: Truth, has_regions: bool) -> Self {
+        let mut state = State::default();
+        state.currency.has_regions = has_regions;
+        let (state, broken) = (Mutex::new(state), watch::Sender::new(None));
         Self(Arc::new(Inner { state, broken, trace, truth }))
     }
 

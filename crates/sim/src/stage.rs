@@ -90,7 +90,7 @@ impl Stage {
             vault: catalogue::vault(),
             net,
             clocks: Arc::new(Clocks::new(plan.seed, stopped, &coverage)),
-            oracle: Oracle::new(trace.clone(), truth),
+            oracle: Oracle::new(trace.clone(), truth, is_tiered),
             world,
             roster: Mutex::new(plan.placement.agents()),
             requests: AtomicU64::new(0),

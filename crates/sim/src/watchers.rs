@@ -81,7 +81,8 @@ impl Watched {
         loop {
             let view = views.borrow_and_update().clone();
             let (index, hash, _) = self.group.state_hash();
-            let hash = (index == view.answers.index).then_some(hash);
+            // Index 0 is that of the empty state, and also that of Raft's first entry.
+            let hash = (index > 0 && index == view.answers.index).then_some(hash);
             self.send(&sender, Seen::View(view, hash));
             if views.changed().await.is_err() {
                 return;

@@ -140,6 +140,11 @@ impl Database {
         }
     }
 
+    /// Returns the command that declares the hook.
+    pub fn hook_declaration(&self) -> Command {
+        Command::ApplyResource { resource: self.operator.resources[0].clone(), if_revision: None }
+    }
+
     /// Returns the address and the condition of each server.
     pub fn conditions(&self) -> impl Iterator<Item = (&Address, ServerCondition)> {
         self.servers.iter().map(|server| (&server.address, server.condition))

@@ -43,7 +43,7 @@ pub(crate) fn groups(stage: &Stage) -> impl Iterator<Item = &Stage> {
 }
 
 /// Has a group decide on a command of the operator.
-async fn order(stage: &Stage, command: Command) -> Result<(), String> {
+pub(crate) async fn order(stage: &Stage, command: Command) -> Result<(), String> {
     declare(stage, 1 + u64::try_from(stage.next_request()).unwrap_or_default(), command).await
 }
 
