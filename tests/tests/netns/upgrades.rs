@@ -328,10 +328,12 @@ fn the_audit_chain_is_whole_after_all_agents_ran_an_older_program() -> Result<()
                 scene.cluster.start_node(place)?;
                 scene.cluster.await_answer(&[place], NAME, &scene.answer_eu())?;
             }
+            // DNS answers before the audit store is opened.
+            poll::until_equal("audit stores that the older release set aside", LIMIT, &3, || {
+                let nodes = scene.cluster.nodes().iter();
+                Ok(nodes.filter(|node| node.data().join("audit.broken-1").exists()).count())
+            })?;
         }
-        let aside =
-            scene.cluster.nodes().iter().filter(|node| node.data().join("audit.broken-1").exists());
-        ensure!(aside.count() == 3, "the older program read everything: the story shows nothing");
         scene.cluster.await_ready()?;
         poll::until("whole audit chains", LIMIT, || one_chain(&scene.cluster))
     })
