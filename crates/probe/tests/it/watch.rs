@@ -79,6 +79,17 @@ async fn an_idle_timeout_is_no_hint_and_causes_no_request() {
 }
 
 #[tokio::test]
+async fn a_crash_after_an_idle_timeout_is_a_hint() {
+    let (listener, prober, spec) = start(http()).await;
+    drop(pass(&listener, &prober, &spec, KEEP_ALIVE).await);
+    assert!(!prober.watch(&spec.target).await);
+    listener.accept().await.expect("it has reconnected");
+    let stream = pass(&listener, &prober, &spec, KEEP_ALIVE).await;
+    drop((listener, stream));
+    assert!(prober.watch(&spec.target).await);
+}
+
+#[tokio::test]
 async fn a_server_that_does_not_offer_keep_alive_is_not_held() {
     for response in [
         "HTTP/1.0 200 OK\r\ncontent-length: 0\r\n\r\n",

@@ -1,7 +1,7 @@
 //! Services that check the same address in the same way share their probes.
 
 use holdfast_failover::placement::ProbeFault;
-use holdfast_types::spec::CheckEffect;
+use holdfast_types::spec::{CheckEffect, ProbeAddress};
 
 use super::*;
 use crate::fixture::{spec, trusting};
@@ -116,7 +116,15 @@ fn probes_are_identical_only_if_nothing_that_they_send_or_judge_differs() {
     let shares = |method: &str| is_shared(HttpCheck { method: method.into(), ..http() }, |_| {});
     assert_eq!(["GET", "HEAD", "OPTIONS"].map(shares), [true; 3]);
     assert_eq!(["POST", "PUT", "PATCH", "DELETE", "PURGE", "get"].map(shares), [false; 6]);
-    let changes: [fn(&mut ProbeSpec); 6] = [
+    let changes: [fn(&mut ProbeSpec); 11] = [
+        |other| {
+            let probe = ProbeAddress { address: place("a", 2).address, port: 80 };
+            other.endpoint.probe = Some(probe.into());
+        },
+        |other| other.needs_ipv4 ^= true,
+        |other| other.check.timeout *= 2,
+        |other| other.check.fall += 1,
+        |other| other.check.confirm += ms(1),
         |other| other.target = target("pay/shop", "a"),
         |other| other.endpoint = place("a", 2),
         |other| other.endpoint.port += 1,

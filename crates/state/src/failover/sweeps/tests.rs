@@ -16,7 +16,7 @@ use holdfast_types::spec::Exclusive;
 use holdfast_types::spec::fixtures::{service, zone};
 use holdfast_types::time::Timestamp;
 
-use super::STEP_SERVICES;
+use super::{STEP_SERVICES, Sweep, SweepScope};
 use crate::failover::observers::Observers;
 use crate::log::command::Command;
 use crate::regions::registry::{Parcel, ReleaseProof, ZoneRelease};
@@ -194,6 +194,15 @@ fn a_vote_of_a_silent_restarted_or_removed_observer_does_not_count_ahead_of_the_
         group.report((2, 1), Extent::Changes, [LAST], Down);
         assert!(group.has_moved(LAST), "the failover waited for the sweep");
     }
+}
+
+#[test]
+fn votes_stay_void_when_another_sweep_ends_first() {
+    let mut group = Group::new(SWEEPS);
+    group.silence(3);
+    group.state.queue_sweep(Sweep { scope: SweepScope::Paused, after: None });
+    group.settle();
+    assert_eq!(group.with_opinion_of(3), 0);
 }
 
 #[test]

@@ -185,6 +185,10 @@ mod tests {
             match &mut document {
                 Manifest::Service(service) => service.checks.iter_mut().for_each(|check| {
                     check.kind.visit_texts_mut(|_, _, field| field.set(PLANTED.into()));
+                    let requests = check.kind.http_requests_mut().into_iter();
+                    for client in requests.flat_map(|request| request.oauth2.iter_mut()) {
+                        client.params.extend([("assertion".into(), PLANTED.into())]);
+                    }
                 }),
                 Manifest::Resource(resource) => {
                     let secrets = resource.spec.secrets().into_iter();

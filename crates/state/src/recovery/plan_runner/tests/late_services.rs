@@ -124,3 +124,12 @@ fn a_pool_that_moves_to_another_region_does_not_evacuate_it() {
     apply(&mut site, with_ap("late", "ap"));
     assert_eq!(site.service("late").guidance.placement, None);
 }
+
+#[test]
+fn a_renamed_pool_keeps_its_clients() {
+    let (mut site, mut local) = (evacuated(), declared("late"));
+    local.pools.truncate(1);
+    apply(&mut site, local);
+    apply(&mut site, with_ap("late", "eu"));
+    assert_eq!(site.service("late").guidance.placement, None);
+}
