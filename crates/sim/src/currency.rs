@@ -13,8 +13,8 @@ use crate::reach::Connectivity;
 
 /// An election, and what a member has missed, take less.
 const CATCH_UP: Duration = Duration::from_secs(5);
-/// The same for the global group above region groups, where an election takes about 3 s. A second one is needed if the
-/// new leader crashes, or if a paused leader returns just before the timeout and then steps down.
+/// The age at which an entry is due in the global group above region groups, where an election takes about 3 s. A second
+/// one is needed if the new leader crashes, or if a paused leader returns just before the timeout and then steps down.
 const GLOBAL_CATCH_UP: Duration = Duration::from_secs(8);
 /// What was sent before a cut has arrived and is done after this.
 const IN_FLIGHT: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ impl Currency {
             self.committed.pop_front();
         }
         match connectivity {
-            Some((Connectivity::Quorum, lasts)) if lasts >= catch_up => {
+            Some((Connectivity::Quorum, lasts)) if lasts >= CATCH_UP => {
                 self.stuck.remove(&agent);
                 self.asked[0] += 1;
                 let due = self.committed.front().filter(|(at, _)| now - *at >= catch_up);

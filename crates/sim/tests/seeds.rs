@@ -154,5 +154,5 @@ fn a_database_that_stays_read_only_is_found() {
     let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast-sim"));
     command.args("one --database --seed 1 --seconds 0 --sabotage read-only-writer".split(' '));
     let output = command.output().expect("the simulation starts");
-    assert!(text(&output).contains("L7: no writer"), "{}", text(&output));
+    assert!(text(&output).contains("L6: no writer"), "{}", text(&output));
 }
