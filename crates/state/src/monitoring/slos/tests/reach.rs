@@ -26,6 +26,8 @@ fn an_exclusion_reaches_only_the_objectives_that_it_matches() {
     });
     group.must(declaration(ResourceKind::Exclusion, "storm", written));
     assert_eq!(["up", "contract"].map(|slo| is_excluded(&group, slo)), [false, true]);
+    group.slo("later", "shop", json!({}));
+    assert!(!is_excluded(&group, "later"));
 }
 
 #[test]
