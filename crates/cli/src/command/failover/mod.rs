@@ -3,8 +3,8 @@
 pub(crate) mod check;
 pub(crate) mod endpoint;
 pub(crate) mod explain;
-#[cfg(target_os = "linux")]
 mod external;
+#[cfg(target_os = "linux")]
 pub(crate) mod guard;
 pub(crate) mod overrides;
 pub(crate) mod pause;
