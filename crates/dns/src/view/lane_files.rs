@@ -22,9 +22,8 @@ const INFIX: &str = ".group-";
 impl LastKnownGood {
     /// The file of a region group's lane, if this is that of the global one.
     pub fn of_lane(&self, group: GroupId) -> Self {
-        let mut path = self.path.clone().into_os_string();
-        path.push(format!("{INFIX}{}", group.0));
-        Self { path: path.into(), group, ..self.clone() }
+        let path = lkg::with_suffix(&self.path, &format!("{INFIX}{}", group.0));
+        Self { path, group, ..self.clone() }
     }
 
     /// The files of lanes that lie beside this one. Blocks on the disk.

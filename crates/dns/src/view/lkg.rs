@@ -287,8 +287,12 @@ pub(crate) fn directory_of(path: &Path) -> &Path {
 
 /// The file that is written next.
 pub(crate) fn beside(path: &Path) -> PathBuf {
+    with_suffix(path, ".new")
+}
+
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.file_name().unwrap_or_default().to_owned();
-    name.push(".new");
+    name.push(suffix);
     path.with_file_name(name)
 }
 

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::view::lkg::{self, LkgError, Saved};
-use crate::view::lkg_writer::{LAST_RETRY, LastKnownGood, explained};
+use crate::view::lkg_writer::{LAST_RETRY, LastKnownGood, blocking, explained};
 
 /// The suffix of the file with the whole view.
 pub(super) const FULL: &str = ".full";
@@ -36,9 +36,7 @@ impl LastKnownGood {
     }
 
     pub(super) fn full_path(&self) -> PathBuf {
-        let mut path = self.path.clone().into_os_string();
-        path.push(FULL);
-        path.into()
+        lkg::with_suffix(&self.path, FULL)
     }
 
     /// Reads the last view; `None` if there is no file. Blocks on the disk.
@@ -76,8 +74,7 @@ impl LastKnownGood {
         while saved.changed().await.is_ok() {
             let (file, view) = (self.clone(), Arc::clone(&saved.borrow_and_update()));
             let mut pause = interval(&view);
-            let copied = tokio::task::spawn_blocking(move || file.save_copy(&view)).await;
-            if let Ok(Err(error)) = copied {
+            if let Err(error) = blocking(move || file.save_copy(&view)).await {
                 tracing::warn!(error = %explained(&error), "the copy for earlier releases is outdated");
                 if shutdown.is_cancelled() {
                     return;

@@ -288,15 +288,20 @@ impl LkgWriter {
         let (file, previous) = (self.file.clone(), self.saved.take());
         let write =
             move || file.save(previous.as_ref(), &answers).inspect(|_| source.note_filed(answers));
-        let written = tokio::task::spawn_blocking(write).await;
-        let saved =
-            written.map_err(|panicked| LkgError::Encode { why: panicked.to_string() })??;
-        self.saved = Some(saved);
+        self.saved = Some(blocking(write).await?);
         if let Some(answers) = changed {
             self.to_copy.send_replace(answers);
         }
         Ok(())
     }
+}
+
+/// Runs a write on the blocking pool. A panic counts as a failed write.
+pub(super) async fn blocking<T: Send + 'static>(
+    write: impl FnOnce() -> Result<T, LkgError> + Send + 'static,
+) -> Result<T, LkgError> {
+    let written = tokio::task::spawn_blocking(write).await;
+    written.map_err(|panicked| LkgError::Encode { why: panicked.to_string() })?
 }
 
 /// The time between two writes of so many names that keeps their share of a processor small.
