@@ -29,7 +29,7 @@ use serde_json::{Value, json};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::humanize;
-use crate::output::{Cell, Page, Table, Tone};
+use crate::output::{Cell, Format, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use backlog::Backlog;
 use gaps::{Assessed, Gap};
@@ -81,7 +81,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     all.retain(|one| args.tier.is_empty() || tier_of(one).is_some_and(is_wanted));
     let is_filtered = !args.tier.is_empty() || !args.namespace.is_empty();
     let backlog = Backlog::of(&all, &stock.inventories, is_filtered);
-    let shown = page(&all, &backlog, &stock.unchecked, args.limit)
+    let shown = page(&all, &backlog, &stock.unchecked, args.limit, session.out.format)
         .with("backlog_unchecked", json!(stock.unlisted))
         .warnings(stock.unlisted.iter().cloned());
     session.out.page(&shown)?;
@@ -131,7 +131,13 @@ fn check(all: &[Assessed<'_>], unchecked: &[String], least: u8) -> Result<(), Fa
     }
 }
 
-fn page(all: &[Assessed<'_>], backlog: &Backlog<'_>, unchecked: &[String], limit: usize) -> Page {
+fn page(
+    all: &[Assessed<'_>],
+    backlog: &Backlog<'_>,
+    unchecked: &[String],
+    limit: usize,
+    format: Format,
+) -> Page {
     let mut tiers = Table::new(["TIER", "SERVICES", "GAPS", "SCORE"]);
     let mut tier_data = Vec::new();
     for (tier, score) in scores(all) {
@@ -143,23 +149,9 @@ fn page(all: &[Assessed<'_>], backlog: &Backlog<'_>, unchecked: &[String], limit
             "tier": tier, "services": services, "criteria": criteria, "gaps": gaps, "score": percent,
         }));
     }
-    let gaps = || all.iter().flat_map(|one| one.gaps.iter().map(move |gap| (one, gap)));
-    let data = gaps().map(|(one, gap)| {
-        json!({
-            "service": one.service.id.to_string(),
-            "tier": tier_of(one),
-            "gap": gap.criterion.label(),
-            "finding": gap.text,
-            "next_step": gap.next,
-        })
-    });
-    let data: Vec<Value> = data.collect();
-    let count = data.len();
-    let page = Page::new(json!({ "tiers": tier_data, "gaps": data, "unchecked": unchecked }))
-        .with("backlog", backlog.data())
-        .with("waivers", backlog.waiver_data())
-        .rows(gap_table(gaps()))
-        .warnings(unchecked.iter().cloned());
+    let count = gaps_of(all).count();
+    let page = Page::new(json!({ "tiers": tier_data, "unchecked": unchecked }));
+    let page = with_lists(page, all, backlog, format).warnings(unchecked.iter().cloned());
     if all.is_empty() {
         return page.text("no services");
     }
@@ -180,13 +172,38 @@ fn page(all: &[Assessed<'_>], backlog: &Backlog<'_>, unchecked: &[String], limit
     page.text(summary.join(", "))
 }
 
+/// Adds the complete lists that `format` prints. They are large, so the others are not built.
+fn with_lists(page: Page, all: &[Assessed<'_>], backlog: &Backlog<'_>, format: Format) -> Page {
+    let gaps = gaps_of(all).map(|(one, gap)| {
+        json!({
+            "service": one.service.id.to_string(),
+            "tier": tier_of(one),
+            "gap": gap.criterion.label(),
+            "finding": gap.text,
+            "next_step": gap.next,
+        })
+    });
+    match format {
+        Format::Table | Format::Wide => page,
+        Format::Csv => page.rows(gap_table(all)),
+        Format::Json | Format::Yaml => page
+            .with("gaps", gaps.collect())
+            .with("backlog", backlog.data())
+            .with("waivers", backlog.waiver_data()),
+    }
+}
+
+fn gaps_of<'a>(all: &'a [Assessed<'a>]) -> impl Iterator<Item = (&'a Assessed<'a>, &'a Gap)> {
+    all.iter().flat_map(|one| one.gaps.iter().map(move |gap| (one, gap)))
+}
+
 fn tier_cell(tier: Option<u8>) -> Cell {
     tier.map_or_else(|| Cell::new("-"), Cell::new)
 }
 
-fn gap_table<'a, 'b: 'a>(gaps: impl Iterator<Item = (&'a Assessed<'b>, &'a Gap)>) -> Table {
+fn gap_table(all: &[Assessed<'_>]) -> Table {
     let mut table = Table::new(["SERVICE", "TIER", "GAP", "FINDING"]);
-    for (one, gap) in gaps {
+    for (one, gap) in gaps_of(all) {
         table.row([
             Cell::new(&one.service.id),
             tier_cell(tier_of(one)),

@@ -177,7 +177,7 @@ fn each_tier_has_a_score_that_fail_under_holds() {
     let mut cluster = inventory(&[("tier: 0", "tier: 2"), ("team: pay, ", "")]);
     cluster.services.extend(inventory(&[]).services);
     let all = assess(&cluster);
-    let text = page(&all, &Backlog::of(&all, &[], false), &[], 50)
+    let text = page(&all, &Backlog::of(&all, &[], false), &[], 50, Format::Table)
         .render(Format::Table, false)
         .expect("printable");
     let expected = "TIER  SERVICES  GAPS  SCORE\n\
@@ -199,9 +199,14 @@ fn people_see_the_first_gaps_of_many_services_and_programs_get_all() {
     let mut cluster = inventory(&[("team: pay, ", "")]);
     cluster.services = vec![cluster.services[0].clone(); 20_000];
     let all = assess(&cluster);
-    let page = page(&all, &Backlog::of(&all, &[], false), &[], 50);
-    let text = page.render(Format::Table, false).expect("printable");
+    let backlog = Backlog::of(&all, &[], false);
+    let print =
+        |format| page(&all, &backlog, &[], 50, format).render(format, false).expect("printable");
+    let text = print(Format::Table);
     assert_eq!(text.lines().count(), 55);
     assert!(text.contains("20000 services, 20000 gaps, 50 shown"), "{text}");
-    assert_eq!(page.render(Format::Csv, false).expect("printable").lines().count(), 20_001);
+    assert_eq!(print(Format::Csv).lines().count(), 20_001);
+    let data: serde_json::Value = serde_json::from_str(&print(Format::Json)).expect("JSON");
+    let lengths = ["gaps", "backlog", "waivers"].map(|key| data[key].as_array().map(Vec::len));
+    assert_eq!(lengths, [Some(20_000), Some(20_000), Some(0)]);
 }
