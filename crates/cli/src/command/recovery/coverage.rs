@@ -24,7 +24,7 @@ mod waivers;
 use std::collections::BTreeMap;
 
 use holdfast_types::spec::Tier;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::exit::Exit;
 use crate::failure::Failure;

@@ -8,6 +8,7 @@ use holdfast_state::log::event::Event;
 use holdfast_types::spec::Address;
 use holdfast_types::{Epoch, Timestamp};
 use holdfast_wire::pb::v1 as pb;
+use serde_json::Value;
 
 use super::gaps::assess;
 use super::inventory::{Inventory, is_failover};
@@ -206,7 +207,7 @@ fn people_see_the_first_gaps_of_many_services_and_programs_get_all() {
     assert_eq!(text.lines().count(), 55);
     assert!(text.contains("20000 services, 20000 gaps, 50 shown"), "{text}");
     assert_eq!(print(Format::Csv).lines().count(), 20_001);
-    let data: serde_json::Value = serde_json::from_str(&print(Format::Json)).expect("JSON");
+    let data: Value = serde_json::from_str(&print(Format::Json)).expect("JSON");
     let lengths = ["gaps", "backlog", "waivers"].map(|key| data[key].as_array().map(Vec::len));
     assert_eq!(lengths, [Some(20_000), Some(20_000), Some(0)]);
 }
