@@ -188,7 +188,8 @@ async fn send_half(mut channel: Channel, length: usize) -> Status {
 async fn a_request_has_a_time_to_arrive() {
     let node = Node::start().await;
     let begun = tokio::time::Instant::now();
-    let status = send_half(node.channel().await, 1000).await;
+    let sending = send_half(node.channel().await, 1000);
+    let status = tokio::time::timeout(2 * ARRIVAL, sending).await.expect("is refused");
     check(&status, Code::Unavailable, "TOO_LATE", "did not arrive within 30 s");
     let waited = begun.elapsed();
     assert!(waited >= ARRIVAL && waited < ARRIVAL + Duration::from_secs(1), "{waited:?}");
