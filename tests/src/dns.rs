@@ -56,6 +56,9 @@ pub fn serial(host: &Host, server: Ipv4Addr, zone: &str) -> Result<u32> {
 
 fn exchange(server: SocketAddr, name: Name) -> Result<Answer> {
     let answer = over_udp(server, query(Query::query(name, RecordType::A)), PATIENCE)?;
+    if answer.metadata.truncation {
+        bail!("the response is truncated: it is too large, or the client exceeds the rate limit");
+    }
     let mut addresses: Vec<Ipv4Addr> = answer
         .answers
         .iter()

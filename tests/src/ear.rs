@@ -167,7 +167,7 @@ fn lock(memory: &Mutex<Memory>) -> MutexGuard<'_, Memory> {
 fn listen(listener: &TcpListener, memory: &Arc<Mutex<Memory>>, over: &AtomicBool) {
     while !over.load(Ordering::Relaxed) {
         let Ok((stream, from)) = listener.accept() else {
-            std::thread::park_timeout(LOOK_EVERY);
+            poll::pause(LOOK_EVERY);
             continue;
         };
         let memory = memory.clone();

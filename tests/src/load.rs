@@ -11,6 +11,7 @@ use hickory_proto::rr::{Name, RData, RecordType};
 use tokio::time::Instant;
 
 use crate::lab::Host;
+use crate::poll;
 use crate::scenario::NAME;
 
 /// So many client sockets: the kernel spreads them over the sockets of the server.
@@ -71,12 +72,12 @@ impl Load<'_> {
             sockets[sent % SOCKETS].send(&query(self.name, u16::try_from(sent)?)?)?;
             sent += 1;
             self.collect(&sockets, &mut answered)?;
-            std::thread::park_timeout(DATAGRAM_EVERY);
+            poll::pause(DATAGRAM_EVERY);
         }
         let deadline = Instant::now() + PATIENCE;
         while answered[..sent].contains(&false) && Instant::now() < deadline {
             self.collect(&sockets, &mut answered)?;
-            std::thread::park_timeout(DATAGRAM_EVERY);
+            poll::pause(DATAGRAM_EVERY);
         }
         let lost: Vec<usize> = (0..sent).filter(|id| !answered[*id]).collect();
         ensure!(lost.is_empty(), "of {sent} datagrams {} are lost: {lost:?}", lost.len());
@@ -126,7 +127,7 @@ impl Load<'_> {
                 .and_then(|mut stream| self.ask(&mut stream, id))
                 .with_context(|| format!("connection {count}"))?;
             count += 1;
-            std::thread::park_timeout(QUERY_EVERY);
+            poll::pause(QUERY_EVERY);
         }
         Ok(count)
     }
@@ -144,7 +145,7 @@ impl Load<'_> {
                 self.ask(&mut stream, id).with_context(|| format!("query {count}, asked again"))?;
             }
             count += 1;
-            std::thread::park_timeout(QUERY_EVERY);
+            poll::pause(QUERY_EVERY);
         }
         Ok((count, connections))
     }

@@ -9,6 +9,13 @@ use tokio::time::Instant;
 /// Between two looks.
 const LOOK_EVERY: Duration = Duration::from_millis(25);
 
+/// Blocks the thread. `park_timeout` would return at once after [`Host::inside`](crate::lab::Host::inside),
+/// whose scoped thread unparks its parent.
+#[expect(clippy::disallowed_methods, reason = "end-to-end tests run on their own threads")]
+pub fn pause(duration: Duration) {
+    std::thread::sleep(duration);
+}
+
 /// Looks until there is something. Errors: nothing by the deadline, with what the last look said.
 pub fn until<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + limit;
@@ -20,7 +27,7 @@ pub fn until<T>(what: &str, limit: Duration, mut look: impl FnMut() -> Result<T>
         if Instant::now() >= deadline {
             return Err(anyhow!("{what}: not within {limit:?}; last: {error:#}"));
         }
-        std::thread::park_timeout(LOOK_EVERY);
+        pause(LOOK_EVERY);
     }
 }
 
@@ -50,7 +57,7 @@ pub fn throughout<T: Debug + PartialEq>(
         if seen != *expected {
             return Err(anyhow!("{what}: {seen:?} instead of {expected:?}"));
         }
-        std::thread::park_timeout(LOOK_EVERY);
+        pause(LOOK_EVERY);
     }
     Ok(())
 }

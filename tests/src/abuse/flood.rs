@@ -17,6 +17,7 @@ use tokio::time::Instant;
 
 use super::wire;
 use crate::lab::Host;
+use crate::poll;
 
 /// No flood takes longer, whatever becomes of the test.
 const LONGEST: Duration = Duration::from_secs(120);
@@ -122,7 +123,7 @@ fn send(
             sent.packets += 1;
             sent.payload += *payload as u64;
         }
-        std::thread::park_timeout(TICK);
+        poll::pause(TICK);
     }
     sent.span = began.elapsed();
     Ok(sent)

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::wire;
 use crate::lab::Host;
+use crate::poll;
 
 const DNS: u16 = 53;
 /// How long the replies to the first and the second question over UDP are awaited.
@@ -141,12 +142,7 @@ impl Client {
             if Instant::now() >= deadline {
                 break;
             }
-            while let Some(left) = due.checked_duration_since(Instant::now()) {
-                if left.is_zero() {
-                    break;
-                }
-                std::thread::park_timeout(left);
-            }
+            poll::pause(due.saturating_duration_since(Instant::now()));
             due = Instant::now() + plan.gap;
             if self.is_right_over_udp(plan)? {
                 tally.by_udp += 1;

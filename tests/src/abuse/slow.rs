@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::wire;
 use crate::lab::Host;
+use crate::poll;
 
 const DNS: u16 = 53;
 /// No slow connection is kept up longer, whatever becomes of the test.
@@ -102,7 +103,7 @@ fn keep(
                 opened.fetch_add(u64::from(place.is_some()), Ordering::Relaxed);
             }
         }
-        std::thread::park_timeout(TICK);
+        poll::pause(TICK);
     }
     Ok(())
 }

@@ -24,7 +24,6 @@ use holdfast_tests::holdfast;
 use holdfast_tests::lab::Lab;
 use holdfast_tests::process::Process;
 use holdfast_tests::scenario::logs;
-use tokio::time::Instant;
 
 use nemesis::Nemesis;
 use plan::Plan;
@@ -37,14 +36,6 @@ const DEMO: Duration = Duration::from_secs(300);
 fn setting<T: FromStr<Err: std::fmt::Display>>(name: &str) -> Result<Option<T>> {
     let read = |text: String| text.parse().map_err(|why| anyhow!("{name}={text}: {why}"));
     std::env::var(name).ok().map(read).transpose()
-}
-
-/// Lets a time pass that is part of a fault.
-fn let_pass(span: Duration) {
-    let end = Instant::now() + span;
-    while Instant::now() < end {
-        std::thread::park_timeout(end - Instant::now());
-    }
 }
 
 /// Stops the clients, also if the story panics.

@@ -201,7 +201,7 @@ impl Clouds {
         ["route53", "cloudflare"].into_iter().try_for_each(|api| {
             let asked = poll::until(&format!("{verb} of {api}"), PATIENCE, || {
                 let (_, text) = self.host.http(self.address, &format!("/test/{api}/{verb}"))?;
-                std::thread::park_timeout(Duration::from_millis(200));
+                poll::pause(Duration::from_millis(200));
                 ensure!(passes(&text), "{text}");
                 Ok(())
             });

@@ -21,7 +21,7 @@ use holdfast_tests::{Scene, poll};
 use holdfast_wire::pb::v1 as pb;
 
 /// Between two questions of a client that asks all the time.
-const QUESTION_EVERY: Duration = Duration::from_millis(10);
+const QUESTION_EVERY: Duration = Duration::from_millis(2);
 /// How long answers are watched after a failover.
 const WATCHED: Duration = Duration::from_secs(2);
 
@@ -161,7 +161,7 @@ fn ask_all_the_time(
             Ok(answer) if answer == *old && told.new == 0 => {}
             answer => told.wrong.push(answer),
         }
-        std::thread::park_timeout(QUESTION_EVERY);
+        poll::pause(QUESTION_EVERY);
     }
     told
 }

@@ -75,7 +75,7 @@ fn under_load(
             let floor = ["1s", "2s"][made % 2];
             cli.run(&["settings", "set", "--ttl-floor", floor, "--timeout", "30s"])?.ok()?;
             made += 1;
-            std::thread::park_timeout(CHANGE_EVERY);
+            poll::pause(CHANGE_EVERY);
         }
         anyhow::Ok(made)
     };

@@ -241,9 +241,9 @@ where
         while !watch.is_finished() {
             let node = &cluster_seen.nodes()[place];
             node.signal(rustix::process::Signal::STOP)?;
-            std::thread::park_timeout(FROZEN);
+            poll::pause(FROZEN);
             node.signal(rustix::process::Signal::CONT)?;
-            std::thread::park_timeout(AWAKE);
+            poll::pause(AWAKE);
         }
         match watch.join() {
             Ok(result) => result,

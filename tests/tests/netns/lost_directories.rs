@@ -49,7 +49,7 @@ impl Validators<'_> {
                     self.rounds.fetch_add(1, Ordering::SeqCst);
                 }
             }
-            std::thread::park_timeout(Duration::from_millis(200));
+            poll::pause(Duration::from_millis(200));
         }
         Ok(())
     }

@@ -191,7 +191,7 @@ fn an_operator_brings_a_cluster_back_that_lost_two_of_three_agents() -> Result<(
                     seen.answers.len() == 1 && seen.answers.iter().all(|one| right(&one.data));
                 // Where replies to the whole network are too many, it is asked to come over TCP.
                 ensure!(whole || seen.metadata.truncation, "it answered {seen} meanwhile");
-                std::thread::park_timeout(Duration::from_millis(20));
+                poll::pause(Duration::from_millis(20));
             }
             Ok(())
         });

@@ -1,9 +1,11 @@
 //! A zone moves between the global group and a region's, while clients ask for its names.
 
+use std::time::Duration;
+
 use anyhow::{Result, ensure};
 use holdfast_tests::manifest::ZONE;
 use holdfast_tests::scenario::{NAME, SHOP, scenario_in};
-use holdfast_tests::{Scene, dns, load};
+use holdfast_tests::{Scene, dns, load, poll};
 
 /// Moves the zone, while an agent of the region and a foreign one must answer with `expected`.
 fn move_under_load(scene: &Scene, to: &str, expected: std::net::Ipv4Addr) -> Result<()> {
@@ -60,8 +62,12 @@ fn a_zone_moves_to_a_region_fails_over_there_and_moves_back() -> Result<()> {
         scene.eu.kill()?;
         scene.await_failover(&scene.answer_us())?;
         let moves = ["audit", "search", "--kind", "selection.changed", "--in", "eu"];
-        let moves = scene.cluster.cli(&moves)?.ok()?;
-        ensure!(moves.contains("cause failed"), "the region's group did not decide it: {moves}");
+        // DNS does not wait for the audit log.
+        poll::until("the region group's record of the failover", Duration::from_secs(10), || {
+            let moves = scene.cluster.cli(&moves)?.ok()?;
+            ensure!(moves.contains("cause failed"), "{moves}");
+            Ok(())
+        })?;
         let second = epoch(scene)?;
         ensure!(second > first, "the epoch went from {first} to {second}");
         move_under_load(scene, "global", scene.us.address())?;

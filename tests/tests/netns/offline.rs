@@ -172,7 +172,7 @@ fn heal_without_a_flicker(scene: &mut Scene) -> Result<()> {
             while !over.load(Ordering::Relaxed) {
                 let seen = cluster.ask(0, NAME)?;
                 ensure!(seen == us, "it answered {seen:?} meanwhile");
-                std::thread::park_timeout(Duration::from_millis(2));
+                poll::pause(Duration::from_millis(2));
             }
             Ok(())
         });

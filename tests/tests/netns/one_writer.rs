@@ -56,7 +56,7 @@ impl Clients<'_> {
                 Some(Written { server, at, by_name })
             });
             self.written.lock().expect("not poisoned").extend(written);
-            std::thread::park_timeout(WRITE_EVERY);
+            poll::pause(WRITE_EVERY);
         }
     }
 

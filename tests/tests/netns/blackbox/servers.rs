@@ -110,7 +110,7 @@ fn serve(mut stream: TcpStream, script: Script) -> io::Result<()> {
                 stream.read_exact(&mut byte)?;
                 request.extend(byte);
             }
-            std::thread::park_timeout(Duration::from_secs(seconds));
+            poll::pause(Duration::from_secs(seconds));
             stream.write_all(response.as_bytes())
         }
         Script::Greet(greeting) => {

@@ -14,7 +14,6 @@ use holdfast_tests::process::must;
 use holdfast_tests::site::Manners;
 use tokio::time::Instant;
 
-use super::let_pass;
 use super::net::{self, DelayLine, Drops, between, flow};
 use super::plan::{Fault, Kind, Plan};
 use super::stage::{LIMIT, REGIONS, Stage, VOTERS, WITNESS, key_of};
@@ -166,7 +165,7 @@ impl<'a> Nemesis<'a> {
     fn hold(&self, regions: &[&str]) -> Result<()> {
         let end = Instant::now() + HOLD;
         self.await_progress(regions)?;
-        let_pass(end - Instant::now());
+        poll::pause(end - Instant::now());
         Ok(())
     }
 
@@ -248,7 +247,7 @@ impl<'a> Nemesis<'a> {
         let inside = self.stage.scene.places_in(region);
         let drops = Drops::at_bridge(&self.stage.scene, &self.around(region))?;
         // A packet that has passed the bridge may still be on its way through its agent.
-        let_pass(FLAP);
+        poll::pause(FLAP);
         let from = self.recorder.now();
         self.stage.cart.answer(Manners::Error)?;
         self.hold(&REGIONS)?;
@@ -280,9 +279,9 @@ impl<'a> Nemesis<'a> {
         let mut dropped = 0;
         for _ in 0..FLAPS {
             let drops = Drops::at_bridge(&self.stage.scene, &self.around(region))?;
-            let_pass(2 * FLAP);
+            poll::pause(2 * FLAP);
             dropped += drops.lift()?;
-            let_pass(FLAP);
+            poll::pause(FLAP);
         }
         let apart = self.names(&self.stage.scene.places_in(region));
         Ok(FaultSpan {
@@ -296,7 +295,7 @@ impl<'a> Nemesis<'a> {
         let host = &self.stage.scene.cluster.nodes()[place].host;
         net::narrow(host)?;
         // The link has to fill first, and a lag has to outlast the bound of S5.
-        let_pass(HOLD * 2);
+        poll::pause(HOLD * 2);
         self.hold(&REGIONS)?;
         let evidence = counted(net::widen(host)?, "waits of packets");
         // Its answers share the narrow link.
@@ -382,7 +381,7 @@ impl<'a> Nemesis<'a> {
         let before = term()?;
         for &place in VOTERS[..4].iter().cycle().skip(draw % 4).take(VOTERS.len()) {
             self.lead_from(place)?;
-            let_pass(FLAP);
+            poll::pause(FLAP);
         }
         Ok(FaultSpan { evidence: counted(term()? - before, "terms"), ..FaultSpan::default() })
     }

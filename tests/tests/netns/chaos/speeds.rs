@@ -18,8 +18,8 @@ use holdfast_tests::{Scene, dns, poll};
 use tokio::time::Instant;
 
 use super::net::{DelayLine, Drops, narrow, widen};
+use super::setting;
 use super::stage::{FREELY, LIMIT, REGIONS, check_at_rest};
-use super::{let_pass, setting};
 
 const INTERVAL: Duration = Duration::from_secs(5);
 /// Until far observers have learnt their new latency. Before, fewer of their probes overlap.
@@ -61,7 +61,7 @@ fn rest(scene: &Scene) -> Result<()> {
     for (name, group, _) in SERVICES {
         poll::until("rest", LIMIT, || check_at_rest(scene, group, name, "a"))?;
     }
-    let_pass(INTERVAL + INTERVAL.mul_f64(rand::random()));
+    poll::pause(INTERVAL + INTERVAL.mul_f64(rand::random()));
     Ok(())
 }
 
@@ -99,7 +99,7 @@ fn time(
                 let has_moved = servers.iter().any(|server| answers(*server, name, expected));
                 *took = has_moved.then(|| fault.elapsed().as_secs_f64());
             }
-            std::thread::park_timeout(ASK_EVERY);
+            poll::pause(ASK_EVERY);
         }
         Ok(())
     })?;
@@ -126,7 +126,7 @@ fn lay(scene: &Scene, milliseconds: u64) -> Result<DelayLine> {
 fn endpoint_fails(scene: &mut Scene, case: Case, trials: usize) -> Result<()> {
     let (line, all) = (lay(scene, 150)?, scene.cluster.running());
     if case == Case::BlackHole {
-        let_pass(LEARNING);
+        poll::pause(LEARNING);
     }
     let mut times = Vec::new();
     for _ in 0..trials {

@@ -103,7 +103,7 @@ impl Questions {
                 self.put(agent, ask, question, right)
                     .with_context(|| format!("question {count}, for {name} {kind}"))?;
                 count += 1;
-                std::thread::park_timeout(QUESTION_EVERY);
+                poll::pause(QUESTION_EVERY);
             }
         }
         Ok(count)
