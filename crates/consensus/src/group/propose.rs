@@ -5,12 +5,14 @@
 //! a definite answer, its outcome is *unknown*, and only the request id makes asking again safe.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_state::{ActorKind, Command, Entry, Outcome};
 use holdfast_types::Timestamp;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MAX_MESSAGE_BYTES;
 use metrics::Histogram;
+use openraft::ServerState;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 use openraft::vote::RaftLeaderId as _;
@@ -42,6 +44,8 @@ pub(crate) struct Proposer {
     pub(crate) places: Arc<Semaphore>,
     /// Held while a change of membership is carried out.
     pub(crate) changing: tokio::sync::Mutex<()>,
+    /// The latest term whose `BeginTerm` this agent has committed.
+    pub(crate) begun_term: AtomicU64,
     pub(crate) commit_duration: Histogram,
 }
 
@@ -52,6 +56,19 @@ impl Failure {
 }
 
 impl Proposer {
+    /// Returns `true` from this agent's candidacy until its `BeginTerm` is committed.
+    ///
+    /// An entry ahead of that one could fail a service over before the warm-up has started.
+    pub(crate) fn awaits_term(&self) -> bool {
+        // The view lacks a `BeginTerm` that was rejected, and `begun_term` one that was committed late.
+        let applied = self.machine.view().borrow().term.map_or(0, |(term, _)| term);
+        let begun = applied.max(self.begun_term.load(Ordering::Relaxed));
+        let metrics = self.raft.server_metrics();
+        let metrics = metrics.borrow_watched();
+        matches!(metrics.state, ServerState::Candidate | ServerState::Leader)
+            && begun < metrics.vote.leader_id().term()
+    }
+
     /// The time to stamp now.
     pub(crate) fn stamp(&self) -> Timestamp {
         let term = self.raft.server_metrics().borrow_watched().vote.leader_id().term();

@@ -208,6 +208,9 @@ impl Group {
             Request::Propose(_) if !self.0.link.gate.has_quorum() => {
                 Err(Failure::new(FailureKind::NoQuorum, "it leads without a quorum"))
             }
+            Request::Propose(_) if self.proposer().is_ok_and(|it| it.awaits_term()) => {
+                Err(Failure::new(FailureKind::NotLeader, "its term has not started yet"))
+            }
             Request::Propose(proposal)
                 if matches!(proposal.command, Command::RequestMembership(_)) =>
             {

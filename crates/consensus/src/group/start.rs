@@ -331,6 +331,7 @@ impl Parts {
                 machine: machine.clone(),
                 stamper: link.stamper.clone(),
                 places: places.clone(),
+                begun_term: 0.into(),
                 changing: tokio::sync::Mutex::default(),
                 commit_duration: crate::metrics::commit_duration(&label),
             })

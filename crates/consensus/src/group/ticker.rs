@@ -10,6 +10,7 @@
 //! followed by a pause of [`TICK_FLOOR`], so that a deadline which does not move cannot spin.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_state::{Actor, Command};
@@ -96,6 +97,7 @@ impl Ticker {
         while !self.propose(Command::BeginTerm { term, leader: self.me }).await {
             tokio::time::sleep(RETRY).await;
         }
+        self.proposer.begun_term.store(term, Ordering::Relaxed);
         tracing::info!(term, leader = %self.me, "this agent leads the group");
         tokio::select! {
             biased;

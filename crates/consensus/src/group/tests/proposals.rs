@@ -22,6 +22,33 @@ async fn a_replay_after_a_leader_change_gets_the_first_answer() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_new_leader_appends_no_proposal_until_its_warm_up_has_started() {
+    let mut cluster = Cluster::formed(3).await;
+    let first = cluster.leader().await;
+    cluster.net.delay(Duration::from_millis(20));
+    cluster.kill(first);
+    let leads = |id: &u64| {
+        let proposer = cluster.group(*id).proposer().expect("it runs");
+        proposer.roles.borrow().state == openraft::ServerState::Leader
+    };
+    let second = loop {
+        match others(first).into_iter().find(leads) {
+            Some(second) => break second,
+            None => tokio::time::sleep(Duration::from_millis(1)).await,
+        }
+    };
+    let mut refused = 0;
+    while cluster.view(second).term.is_none_or(|(_, leader)| leader != AgentId(second)) {
+        match propose(&cluster, second, Duration::from_millis(1)).await {
+            Err(ProposeError::NoLeader(_) | ProposeError::NoQuorum(_)) => refused += 1,
+            other => panic!("it may be in the log: {other:?}"),
+        }
+    }
+    assert!(refused > 0);
+    propose(&cluster, second, Duration::from_secs(1)).await.expect("is committed");
+}
+
+#[tokio::test(start_paused = true)]
 async fn who_misses_the_leader_says_that_nothing_happened() {
     let cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
