@@ -74,7 +74,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: holdfast }
       containers:
         - name: agent
-          image: registry.example.com/holdfast:0.2.0
+          image: registry.example.com/holdfast:0.3.0
           args: [agent, --config, /etc/holdfast/holdfast.toml, --set, POD=$(POD), --set, POD_IP=$(POD_IP)]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
