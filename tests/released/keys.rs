@@ -24,6 +24,9 @@ fn places(value: &Value, pointer: &str, name: &str) -> Vec<(String, String)> {
             // Routes below routes have the same keys, however deep they are.
             let outer = name.strip_suffix("routes[].routes").map(|start| format!("{start}routes"));
             let name = outer.as_deref().unwrap_or(name);
+            // The steps of a transaction have the keys of a check.
+            let is_steps = matches!(name, "spec.checks[].steps" | "spec.checks[].cleanup");
+            let name = if is_steps { "spec.checks" } else { name };
             let below = |place| (format!("{pointer}/{place}"), format!("{name}[]"));
             (0..list.len()).map(below).collect()
         }
