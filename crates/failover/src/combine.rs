@@ -47,3 +47,12 @@ pub fn degrades(spec: &Service, (name, check): (&CheckName, Verdict), endpoint: 
                 && (endpoint != Verdict::Down || declared.address.is_some())
         })
 }
+
+/// Returns `true` if a check degrades its service by failing some probes of an endpoint that is up.
+pub fn is_intermittent(
+    spec: &Service,
+    (check, failure_percent): (&CheckName, u8),
+    endpoint: Verdict,
+) -> bool {
+    failure_percent > 0 && endpoint == Verdict::Up && spec.is_required(check)
+}

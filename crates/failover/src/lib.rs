@@ -19,6 +19,8 @@ pub mod candidate_answers;
 pub mod capacity;
 pub mod combine;
 pub mod decision;
+pub mod ejection;
+mod failure_ratio;
 pub mod flapping;
 pub mod host_names;
 pub mod input;

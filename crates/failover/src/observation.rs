@@ -82,6 +82,8 @@ pub struct Observation {
     ///
     /// The other fields describe the endpoint without the fault.
     pub drill_fault: Option<Timestamp>,
+    /// Share of recent probes that failed; 0 until it reaches 15 %.
+    pub failure_percent: u8,
 }
 
 /// Returns the mark of an endpoint's check under logic version 1, a short digest of both.

@@ -47,6 +47,8 @@ pub struct OpinionState {
     pub role: Option<EndpointRole>,
     /// Start of the drill's fault under which the observer finds the check down.
     pub drill_fault: Option<Timestamp>,
+    /// Share of recent probes that failed; 0 until it reaches 15 %.
+    pub failure_percent: u8,
 }
 
 impl OpinionState {
@@ -153,6 +155,7 @@ impl From<Vec<Evidence>> for CountedOpinions {
             vote: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         Self::new(by_agent.into_iter().map(|(agent, one)| (agent, opinion(one))).collect(), regions)
     }

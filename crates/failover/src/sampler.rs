@@ -33,6 +33,7 @@ use core::time::Duration;
 use holdfast_types::spec::Check;
 use holdfast_types::time::Timestamp;
 
+use crate::failure_ratio::FailureRatio;
 use crate::latency::band;
 use crate::observation::{Observation, ObserverState, Target};
 use crate::probe_round::RoundPlan;
@@ -64,6 +65,8 @@ pub struct SampledOpinion {
     pub abstention: Option<Arc<Abstention>>,
     /// Role of the endpoint, if the opinion is up and the check reports roles.
     pub role: Option<EndpointRole>,
+    /// Share of recent probes that failed; 0 until it reaches 15 %.
+    pub failure_percent: u8,
 }
 
 impl SampledOpinion {
@@ -79,6 +82,7 @@ impl SampledOpinion {
             abstention: self.abstention.as_deref().cloned(),
             role: self.role,
             drill_fault: None,
+            failure_percent: self.failure_percent,
         }
     }
 }
@@ -142,6 +146,7 @@ pub struct Sampler {
     role: Option<EndpointRole>,
     /// Number of passes in a row that contradict `role`.
     other_roles: u16,
+    failure_ratio: FailureRatio,
 }
 
 impl Sampler {
@@ -175,6 +180,7 @@ impl Sampler {
             burst: None,
             role: None,
             other_roles: 0,
+            failure_ratio: FailureRatio::default(),
         }
     }
 
@@ -191,6 +197,11 @@ impl Sampler {
         self.burst.get_or_insert(Burst { left, passes: 0, failures: 0 });
     }
 
+    /// Notes that a hint prompts the next probe, which the failure ratio therefore omits.
+    pub fn note_hint(&mut self) {
+        self.failure_ratio.skip_next();
+    }
+
     /// Returns `true` while a burst is under way.
     pub fn is_bursting(&self) -> bool {
         self.burst.is_some()
@@ -205,18 +216,27 @@ impl Sampler {
                 if matches!(self.run, Run::Passes(_)) {
                     self.round_trip.answered(sample.latency);
                 }
+                self.failure_ratio.record_pass(before == ObserverState::Up);
                 self.pass(sample, wall);
             }
             Finding::Fail(failure) => {
                 if failure.kind == FailureKind::Slow {
                     self.round_trip.answered(sample.latency);
                 }
+                self.failure_ratio.record_failure();
                 suspect = self.fail(failure, sample, wall);
             }
             Finding::Abstain(why) => self.abstain(why, wall),
         }
         self.burst = self.burst.and_then(|burst| burst.after(&sample.finding, &self.tuning));
         Recorded { changed: (self.state != before).then_some(self.state), suspect }
+    }
+
+    /// Records that a probe was still unanswered when a later one of its round passed.
+    ///
+    /// It counts towards the failure ratio, but not towards `fall`.
+    pub fn record_overtaken(&mut self) {
+        self.failure_ratio.record_failure();
     }
 
     /// Returns the opinion.
@@ -238,6 +258,7 @@ impl Sampler {
             since: self.since,
             abstention: self.abstention.clone(),
             role: self.role.filter(|_| self.state == ObserverState::Up),
+            failure_percent: self.failure_ratio.percent(),
         }
     }
 

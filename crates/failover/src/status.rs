@@ -45,6 +45,8 @@ pub struct CheckStatus {
     pub signed_by: Vec<AgentId>,
     /// Comparison with the endpoint's health, for a shadow check.
     pub comparison: Option<Box<ShadowComparison>>,
+    /// Share of recent probes that failed for a quorum of observers; 0 until it reaches 15 %.
+    pub failure_percent: u8,
 }
 
 /// State of an endpoint.
@@ -68,6 +70,8 @@ pub struct EndpointStatus {
     pub serves_reads: bool,
     /// Recent failures, at the last change of the verdict.
     pub flaps: Flaps,
+    /// `true` if the endpoint is treated as down because too many of its probes fail.
+    pub ejected: bool,
 }
 
 /// State of a service, with the explanation of its last decision.

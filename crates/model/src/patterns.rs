@@ -115,6 +115,7 @@ impl Case {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         self.down |= 1 << agent;
         self.apply(Command::RecordObservations(Report {

@@ -287,6 +287,7 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         Event::ObserverHeard(e) => format!("agent {}", e.agent),
         Event::ObserverCertified(e) => format!("agent {} signs its votes", e.agent),
         Event::TermBegan(e) => format!("{}: agent {} is the leader", e.term, e.leader),
+        Event::EjectionChanged(e) => ejection(e),
         Event::MonitoringChanged(e) => {
             with_reason(String::from(if e.running { "resumed" } else { "stopped" }), &e.reason)
         }
@@ -339,6 +340,7 @@ fn settings(event: &pb::SettingsChanged) -> String {
             ("max_removed_percent", moves(settings.max_removed_percent)),
             ("panic_percent", moves(settings.panic_percent)),
             ("evacuate_by_others", settings.evacuate_by_others.to_string()),
+            ("exempt_outages", settings.exempt_outages.to_string()),
         ]
     };
     let changed = of(before).into_iter().zip(of(after)).filter(|(before, after)| before != after);
@@ -421,6 +423,16 @@ fn with_link(text: String, link: &str) -> String {
 
 fn with_reason(text: String, reason: &str) -> String {
     if reason.is_empty() { text } else { format!("{text}: {reason}") }
+}
+
+/// Describes the start or end of an ejection.
+pub fn ejection(event: &pb::EjectionChanged) -> String {
+    let pb::EjectionChanged { endpoint, ejected, failure_percent } = event;
+    if *ejected {
+        format!("{endpoint} was ejected for failing {failure_percent}% of its probes")
+    } else {
+        format!("{endpoint} is no longer ejected")
+    }
 }
 
 fn verdict_changed(e: &pb::VerdictChanged) -> String {

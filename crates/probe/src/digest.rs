@@ -54,6 +54,7 @@ impl TargetState {
             || old.reason() != self.reason()
             || old.opinion.failure != self.opinion.failure
             || old.opinion.role != self.opinion.role
+            || old.opinion.failure_percent != self.opinion.failure_percent
             || old.fingerprint != self.fingerprint
             || old.opinion.latency != self.opinion.latency
             || old.drill_fault != self.drill_fault
@@ -273,7 +274,15 @@ mod tests {
         fn insert(&self, one: Observation) {
             let Observation { fingerprint, state, latency, since, role, drill_fault, .. } = one;
             let (failure, abstention) = (one.failure.map(Arc::new), one.abstention.map(Arc::new));
-            let opinion = SampledOpinion { state, failure, latency, since, abstention, role };
+            let opinion = SampledOpinion {
+                state,
+                failure,
+                latency,
+                since,
+                abstention,
+                role,
+                failure_percent: one.failure_percent,
+            };
             self.put(&one.target, TargetState { opinion, fingerprint, drill_fault });
         }
     }
@@ -299,6 +308,7 @@ mod tests {
             abstention: why.map(|kind| Abstention::new(kind, "no way")),
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         }
     }
 

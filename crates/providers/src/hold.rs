@@ -114,6 +114,7 @@ mod tests {
             checks: Vec::new(),
             role: None,
             serves_reads: false,
+            ejected: false,
             flaps: Default::default(),
         });
         ServiceStatus {

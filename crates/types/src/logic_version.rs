@@ -210,3 +210,14 @@ pub const SINGLE_SIGN_ON: u32 = 18;
 pub const SWEEPS: u32 = 18;
 /// Teams own resources, and indirect effects on other teams need a permission.
 pub const TEAM_OWNERSHIP: u32 = 18;
+/// Only failures count as flapping, and damping keeps at most half of the healthy endpoints out.
+pub const BOUNDED_DAMPING: u32 = 19;
+/// The cluster's budgets serve tiers in order.
+pub const BUDGETS_BY_TIER: u32 = 19;
+/// The setting `exempt_outages`.
+pub const EXEMPT_OUTAGES: u32 = 19;
+/// Panic, flapping and alerts ignore endpoints that are expected to be down, and panic needs a
+/// minimum number of endpoints.
+pub const EXPECTED_DOWNTIME: u32 = 19;
+/// Observers report failure ratios, and `failover.max_failure_percent` ejects endpoints.
+pub const FAILURE_RATIO: u32 = 19;

@@ -37,7 +37,7 @@ use write::Writer;
 pub use shapes::{Part, Shape, shape_of};
 
 /// Newest logic version that this program knows.
-pub const LOGIC_VERSION: u32 = 18;
+pub const LOGIC_VERSION: u32 = 19;
 
 /// Encoded bytes of a value.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -219,13 +219,17 @@ struct FailoverForm {
     /// Whether it [fails back to a preferred pool](guides/guardrails.md#come-back-with-care) automatically. Default:
     /// `auto`.
     failback: Option<FailbackWord>,
-    /// How long a pool must be up before traffic fails back to it. An endpoint also waits if it left the answer three
-    /// times within this time. Default: `5m`.
+    /// How long a pool must be up before traffic fails back to it. A flapping endpoint waits for it too.
+    /// Default: `5m`.
     hold_down: Span,
     /// The longest hold-down of an endpoint that [is flapping](guides/combine-checks.md#flapping). Default: 8 times
     /// `hold_down`.
     #[serde(skip_serializing_if = "Option::is_none")]
     max_hold_down: Option<Span>,
+    /// [Ejects](guides/combine-checks.md#partial-failure) an endpoint that fails this share of its probes, if a clean one
+    /// can take its traffic. Value: 15 to 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_failure_percent: Option<u8>,
     /// No failback for this long after a traffic change; a dead pool still fails over immediately. Default: `5m`.
     cooldown: Span,
     /// The maximum number of failovers and failbacks between pools in `failover.window`. Default: `6`.
@@ -538,6 +542,7 @@ impl TryFrom<FailoverForm> for FailoverRules {
             exclusive: form.exclusive.map(Exclusive::from),
             hold_down: form.hold_down.0,
             max_hold_down: form.max_hold_down.map(|span| span.0),
+            max_failure_percent: form.max_failure_percent,
             without_headroom: match form.without_headroom {
                 None | Some(HeadroomWord::Proceed) => WithoutHeadroom::Proceed,
                 Some(HeadroomWord::Spill) => WithoutHeadroom::Spill,
@@ -645,6 +650,7 @@ impl From<&FailoverRules> for FailoverForm {
             reroute: rules.reroute.as_deref().map(RerouteForm::of),
             hold_down: Span(rules.hold_down),
             max_hold_down: rules.max_hold_down.map(Span),
+            max_failure_percent: rules.max_failure_percent,
             without_headroom: match rules.without_headroom {
                 WithoutHeadroom::Proceed => None,
                 WithoutHeadroom::Spill => Some(HeadroomWord::Spill),

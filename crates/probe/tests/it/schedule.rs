@@ -289,6 +289,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
         opinions: Default::default(),
         signed_by: vec![],
         comparison: None,
+        failure_percent: 0,
     };
     let judged = |spec: &Service, endpoint: &Endpoint| EndpointStatus {
         endpoint: endpoint.name.clone(),
@@ -299,6 +300,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
         checks: spec.checks.iter().map(|check| marked(endpoint, check)).collect(),
         role: None,
         serves_reads: false,
+        ejected: false,
         flaps: Default::default(),
     };
     let status = |spec: &Service| {

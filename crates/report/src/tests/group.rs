@@ -87,6 +87,7 @@ impl Group {
                 abstention: None,
                 role: None,
                 drill_fault: None,
+                failure_percent: 0,
             }
         };
         let is_first = self.state.snapshot().services.len() == 1;

@@ -133,6 +133,7 @@ fn at_best(state: &CheckState, agents: &BTreeMap<AgentId, AgentState>) -> CheckS
         abstention: None,
         role: None,
         drill_fault: None,
+        failure_percent: 0,
     };
     let others = agents.keys().filter(|agent| !abstains(agent));
     let opinions = others.map(|agent| (*agent, opinion.clone())).collect();

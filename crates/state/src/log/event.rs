@@ -292,6 +292,15 @@ pub enum Event {
         /// Settings after the change.
         to: Settings,
     },
+    /// An endpoint was ejected because too many of its probes fail, or was reinstated.
+    EjectionChanged {
+        /// Name of the endpoint.
+        endpoint: EndpointName,
+        /// `true` if the selection treats it as down from now on.
+        ejected: bool,
+        /// Share of recent probes that failed for a quorum of observers.
+        failure_percent: u8,
+    },
     /// Monitoring stopped after a panic, or was resumed.
     MonitoringChanged {
         /// `true` if it runs from now on.

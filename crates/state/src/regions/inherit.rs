@@ -153,5 +153,6 @@ fn all_of(settings: &Settings) -> SettingsChange {
         max_removed_percent: Some(settings.max_removed_percent),
         panic_percent: Some(settings.panic_percent),
         evacuate_by_others: Some(settings.evacuate_by_others),
+        exempt_outages: Some(settings.exempt_outages),
     }
 }

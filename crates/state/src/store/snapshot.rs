@@ -354,7 +354,7 @@ pub struct ServiceState {
     pub ttl: Ttl,
     /// Result of the last change that was followed at name servers and resolvers.
     pub convergence: Option<Arc<Convergence>>,
-    /// Times at which dead endpoints left the answer.
+    /// Times at which dead endpoints left the answer; empty from logic version 19.
     pub departures: BTreeMap<EndpointName, Departures>,
     /// Earliest time at which a blocked change may happen.
     pub recheck: Option<Timestamp>,
@@ -391,6 +391,12 @@ pub struct EndpointState {
     pub never_up: bool,
     /// Recent failures, at the last change of the verdict.
     pub flaps: Flaps,
+    /// `true` if panic, flapping and alerts ignore the endpoint's failure.
+    pub expected_down: bool,
+    /// `true` if the endpoint is treated as down because too many of its probes fail.
+    pub ejected: bool,
+    /// End of the last ejection, from which the hold-down runs.
+    pub reinstated_at: Option<Timestamp>,
 }
 
 /// Replicated data of one check of an endpoint.
@@ -406,6 +412,8 @@ pub struct CheckState {
     pub opinions: Opinions,
     /// Comparison with the endpoint's health, for a shadow check.
     pub comparison: Option<Box<ShadowComparison>>,
+    /// Share of recent probes that failed for a quorum of observers; 0 until it reaches 15 %.
+    pub failure_percent: u8,
 }
 
 impl Snapshot {

@@ -558,6 +558,7 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
                     opinions,
                     signed_by,
                     comparison: state_of_check.comparison.clone(),
+                    failure_percent: state_of_check.failure_percent,
                 }
             })
             .collect();
@@ -577,6 +578,7 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
             role: endpoint.role,
             serves_reads: endpoint.serves_reads,
             flaps: endpoint.flaps,
+            ejected: endpoint.ejected,
         }
     });
     let endpoints: Vec<EndpointStatus> = endpoints.collect();

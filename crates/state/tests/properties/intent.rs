@@ -377,6 +377,7 @@ prop_compose! {
         SettingsChange {
             warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent,
             evacuate_by_others: None,
+exempt_outages: None,
         }
     }
 }

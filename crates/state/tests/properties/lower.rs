@@ -201,6 +201,7 @@ fn report(said: &Said, state: &State, at: Timestamp) -> Report {
                 .then(|| Abstention::new(AbstentionKind::NoRoute, "")),
             role: None,
             drill_fault: fault.map(|fault| fault.since),
+            failure_percent: 0,
         })
     };
     Report {

@@ -188,6 +188,7 @@ fn decided(group: &State, case: &Case<'_>) -> Outcome {
             abstention: (said == ObserverState::Unknown).then(cut_off),
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         apply(Command::RecordObservations(Report {
             agent,

@@ -98,6 +98,10 @@ pub(crate) fn record(view: &View, record: &Record) -> Option<String> {
             let head = format!("verdict {service}/{endpoint} {from} -> {} by {check}", to.label());
             if counted.is_empty() { head } else { format!("{head} ({counted})") }
         }
+        Event::EjectionChanged { endpoint, ejected, failure_percent } => {
+            let change = if *ejected { "ejected" } else { "reinstated" };
+            format!("{change} {service}/{endpoint} at {failure_percent}%")
+        }
         Event::CheckUnjudged { check, endpoint, endpoints, why } => {
             let of = (check as &_, endpoint as &_);
             format!("{service}: {}", too_few_can_judge(of, *endpoints as usize, why))

@@ -273,6 +273,7 @@ impl World {
                     max_removed_percent: words.key("max_removed").map(share),
                     panic_percent: words.key("panic").map(share),
                     evacuate_by_others: None,
+                    exempt_outages: words.key("exempt_outages").map(parse::parse),
                 })
             }
             "logic" => Command::RaiseLogicVersion { version: parse::parse(words.nth(0)) },
@@ -506,7 +507,7 @@ impl World {
             "all" => self.observers.keys().cloned().collect(),
             some => some.split(',').map(str::to_owned).collect(),
         };
-        let known = ["boot", "sequence", "kind", "detail", "request", "by"];
+        let known = ["boot", "sequence", "kind", "detail", "failing", "request", "by"];
         let says: Vec<Observation> = words
             .others(&known)
             .flat_map(|(what, state)| self.observe(words, what, state))
@@ -555,6 +556,7 @@ impl World {
             abstention: abstention.clone(),
             role: None,
             drill_fault: None,
+            failure_percent: words.key("failing").map_or(0, parse::parse),
         };
         self.targets(what).into_iter().map(observation).collect()
     }

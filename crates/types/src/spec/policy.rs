@@ -152,11 +152,15 @@ pub struct FailoverRules {
     pub max_hold_down: Option<Duration>,
     /// Rule for a pool that cannot carry all the traffic.
     pub without_headroom: WithoutHeadroom,
+    /// Share of failed probes at which an endpoint is ejected in favour of a clean one; 15–100 %.
+    pub max_failure_percent: Option<u8>,
 }
 
 impl FailoverRules {
     /// Largest budget of moves for a service.
     pub const MOST_MOVES: u16 = 1000;
+    /// Share of failed probes from which an endpoint is degraded, and the lowest `max_failure_percent`.
+    pub const DEGRADED_PERCENT: u8 = 15;
 
     /// Returns the bound of a hold-down that grows.
     pub fn longest_hold_down(&self) -> Duration {
@@ -180,6 +184,7 @@ impl Default for FailoverRules {
             reroute: None,
             max_hold_down: None,
             without_headroom: WithoutHeadroom::Proceed,
+            max_failure_percent: None,
         }
     }
 }

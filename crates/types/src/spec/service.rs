@@ -274,10 +274,26 @@ impl Service {
             return Err(spec_error("failover.mode", problem));
         }
         rules.exclusive.iter().try_for_each(|exclusive| exclusive.validate(self))?;
+        self.validate_ejection()?;
         self.validate_staying()?;
         self.validate_capacity()?;
         self.validate_reroute(version)?;
         self.validate_policy(version)
+    }
+
+    fn validate_ejection(&self) -> Result<(), SpecError> {
+        let field = "failover.max_failure_percent";
+        let Some(percent) = self.failover.max_failure_percent else { return Ok(()) };
+        let lowest = FailoverRules::DEGRADED_PERCENT;
+        if !(lowest..=100).contains(&percent) {
+            let problem = format!("must be {lowest} to 100; omit it to disable ejection");
+            return Err(spec_error(field, problem));
+        }
+        if self.is_exclusive() || self.follows_primary() {
+            let problem = "a single writer or database primary cannot be ejected; remove this key";
+            return Err(spec_error(field, problem));
+        }
+        Ok(())
     }
 
     fn validate_policy(&self, version: u32) -> Result<(), SpecError> {

@@ -29,6 +29,9 @@ pub struct Settings {
     pub panic_percent: Option<u8>,
     /// `true` if the plan of a region starts by itself only when most other regions see it down.
     pub evacuate_by_others: bool,
+    /// `true` if leaving a failed pool is exempt from `max_moves`, `max_removed_percent` and
+    /// `panic_percent`.
+    pub exempt_outages: bool,
 }
 
 impl Settings {
@@ -89,6 +92,7 @@ impl Default for Settings {
             max_removed_percent: None,
             panic_percent: None,
             evacuate_by_others: false,
+            exempt_outages: false,
         }
     }
 }
@@ -112,6 +116,8 @@ pub struct SettingsChange {
     pub panic_percent: Option<Option<u8>>,
     /// New [`Settings::evacuate_by_others`].
     pub evacuate_by_others: Option<bool>,
+    /// New [`Settings::exempt_outages`].
+    pub exempt_outages: Option<bool>,
 }
 
 impl SettingsChange {
@@ -126,6 +132,7 @@ impl SettingsChange {
             max_removed_percent: self.max_removed_percent.unwrap_or(settings.max_removed_percent),
             panic_percent: self.panic_percent.unwrap_or(settings.panic_percent),
             evacuate_by_others: self.evacuate_by_others.unwrap_or(settings.evacuate_by_others),
+            exempt_outages: self.exempt_outages.unwrap_or(settings.exempt_outages),
         }
     }
 }

@@ -209,7 +209,7 @@ const SHAPES: &[Shape] = shapes! {
     CheckEffect [ Required Advisory Shadow ]
     CheckKind [ Http Tcp Grpc Dns Tls Heartbeat Database @18 Icmp @18 Udp @18 Promql @18 Command @18
         Transaction @18 Domain @18 ]
-    CheckState { fingerprint verdict opinions comparison @18 }
+    CheckState { fingerprint verdict opinions comparison @18 failure_percent @19 }
     ClientRegion { region matches at }
     Command [ ApplyZone { zone if_revision } DeleteZone { name } ApplyTsigKey { name key replace } RemoveTsigKey {
         name } UpdateZone ChangeSigning { zone change } RecordZoneCopy { term zone declared fetched }
@@ -298,7 +298,8 @@ const SHAPES: &[Shape] = shapes! {
     Ending [ Converged Superseded NotWithin ]
     Endpoint { name address port weight probe @18 }
     EndpointRole [ Primary Standby Lagging ]
-    EndpointState { verdict since checks probed_at @12 role @18 serves_reads @18 never_up @18 flaps @18 }
+    EndpointState { verdict since checks probed_at @12 role @18 serves_reads @18 never_up @18 flaps @18
+        expected_down @19 ejected @19 reinstated_at @19 }
     Event [ ZoneApplied { zone digest } ZoneDeleted { zone } ZoneUpdated { zone key changes unnamed }
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }
         ZoneCopied { zone from serial added removed digest } ZoneStale { zone problem } ZoneFresh { zone }
@@ -337,7 +338,8 @@ const SHAPES: &[Shape] = shapes! {
         ReachChanged @15 { region endpoint check reachable evidence } Rerouted @15 { epoch region to held_by }
         ObserverCertified @15 { agent certificates } MonitoringChanged @18 { running reason }
         ApiTokenChanged @18
-        ApprovalChanged @18 DriftDetected @18 DriftResolved @18 { resource how } ]
+        ApprovalChanged @18 DriftDetected @18 DriftResolved @18 { resource how }
+        EjectionChanged @19 { endpoint ejected failure_percent } ]
     EventCount { bad total }
     Evidence { agent region boot sequence state failure since recorded_at abstention @2 }
     Excluded { source kind retroactive spans }
@@ -350,7 +352,7 @@ const SHAPES: &[Shape] = shapes! {
     Failback [ Auto Manual ]
     FailingReceiver { since confirmed }
     FailoverRules { mode failback hold_down cooldown max_moves window all_down exclusive @13
-        prevent_cross_region @15 reroute @15 max_hold_down @18 without_headroom @18 }
+        prevent_cross_region @15 reroute @15 max_hold_down @18 without_headroom @18 max_failure_percent @19 }
     Failure { phase kind detail }
     FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent ]
     FamilyAnswer { family pool endpoints basis }
@@ -439,7 +441,7 @@ const SHAPES: &[Shape] = shapes! {
     NotifyTarget { address key }
     OAuth2 { token_url client_id client_secret params }
     Objective { terms since ledger heard_until open excluded burning trails partial_windows @12 }
-    Observation { target fingerprint state failure latency since abstention @2 role @18 drill_fault @18 }
+    Observation { target fingerprint state failure latency since abstention @2 role @18 drill_fault @18 failure_percent @19 }
     ObserverSelection { regions agents outside_region }
     ObserverState [ Unknown Up Down ]
     OfflineBook { cluster origin sequence events dropped held newest }
@@ -448,7 +450,7 @@ const SHAPES: &[Shape] = shapes! {
     OfflineMarks { spools services }
     OfflineOrder { cluster service order signed_at lasting reason ticket }
     OnFailure [ stop continue rollback ask ]
-    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 vote @15 role @18 drill_fault @18 }
+    OpinionState { state failure since band sequence boot recorded_at abstention @2 latency_us @12 vote @15 role @18 drill_fault @18 failure_percent @19 }
     Order [ Pin ForceUp ForceDown Drain LowerTtl ]
     Outage [ None Partial Major ]
     Outages { since present changed_at days }
@@ -598,9 +600,9 @@ const SHAPES: &[Shape] = shapes! {
     ServingEndpoint { name address resolved port weight }
     ServingPool { name region endpoints }
     Settings { warm_up max_moves window ttl_floor upgrade_after @2
-        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
+        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 exempt_outages @19 }
     SettingsChange { warm_up max_moves window ttl_floor upgrade_after @2
-        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 }
+        max_removed_percent @15 panic_percent @15 evacuate_by_others @15 exempt_outages @19 }
     Severity [ Info Warning Error Critical ]
     ShadowComparison { since agreed false_alarms missed check_failed endpoint_failed }
     SignedVote { ballot place path }

@@ -151,6 +151,7 @@ oneof!(Event => Kind in pb {
         SettingsChanged { from as before: Required, to as after: Required },
         LogicVersionRaised { version },
         MonitoringChanged { running, reason },
+        EjectionChanged { endpoint: Text, ejected, failure_percent: Narrow },
         GroupRecovered { generation, survivor: Raw, left_out: Vec<Raw>, reason },
         CommandRefused { command, reason, message },
         AlertBegan { key: Text, severity: SeverityName },

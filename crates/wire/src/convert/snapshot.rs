@@ -561,6 +561,9 @@ fn endpoint((name, state): (&holdfast_types::EndpointName, &EndpointState)) -> p
         serves_reads: state.serves_reads,
         never_up: state.never_up,
         flaps: state.flaps.0.into(),
+        expected_down: state.expected_down,
+        ejected: state.ejected,
+        reinstated_at_ms: state.reinstated_at.map(|at| at.0),
     }
 }
 
@@ -576,6 +579,9 @@ fn from_endpoint(
         serves_reads: proto.serves_reads,
         never_up: proto.never_up,
         flaps: Flaps(narrow("flaps", proto.flaps)?),
+        expected_down: proto.expected_down,
+        ejected: proto.ejected,
+        reinstated_at: proto.reinstated_at_ms.map(Timestamp),
     };
     Ok((parse("endpoint", &proto.endpoint)?, state))
 }
@@ -587,6 +593,7 @@ fn check((name, state): (&holdfast_types::CheckName, &CheckState)) -> pb::CheckS
         verdict: state.verdict.to_proto(),
         opinions: state.opinions.iter().map(opinion).collect(),
         comparison: state.comparison.as_deref().map(Convert::to_proto),
+        failure_percent: state.failure_percent.into(),
     }
 }
 
@@ -596,7 +603,13 @@ fn from_check(
     let opinions = each("opinions", proto.opinions, from_opinion)?;
     let verdict = enumerated("verdict", proto.verdict)?;
     let comparison = optional("comparison", proto.comparison)?.map(Box::new);
-    let state = CheckState { fingerprint: proto.fingerprint, verdict, opinions, comparison };
+    let state = CheckState {
+        fingerprint: proto.fingerprint,
+        verdict,
+        opinions,
+        comparison,
+        failure_percent: narrow("failure_percent", proto.failure_percent)?,
+    };
     Ok((parse("check", &proto.check)?, state))
 }
 
@@ -615,6 +628,7 @@ fn opinion((agent, state): (&AgentId, &OpinionState)) -> pb::OpinionState {
         abstention: state.abstention.as_deref().map(Convert::to_proto),
         vote: state.vote.as_deref().map(SignedVote::to_proto),
         drill_fault_ms: state.drill_fault.map(|since| since.0),
+        failure_percent: state.failure_percent.into(),
     }
 }
 
@@ -632,6 +646,7 @@ fn from_opinion(proto: pb::OpinionState) -> Result<(AgentId, OpinionState), Deco
         abstention: optional("abstention", proto.abstention)?.map(Box::new),
         vote: optional::<SignedVote>("vote", proto.vote)?.map(Arc::new),
         drill_fault: proto.drill_fault_ms.map(Timestamp),
+        failure_percent: narrow("failure_percent", proto.failure_percent)?,
     };
     Ok((AgentId(proto.agent), state))
 }

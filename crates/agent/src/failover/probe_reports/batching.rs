@@ -110,6 +110,7 @@ mod tests {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         (0..2000).map(observation).collect()
     }

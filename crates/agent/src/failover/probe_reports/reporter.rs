@@ -22,7 +22,7 @@ use holdfast_failover::observation::{Extent, Observation, Report, Target};
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::vote_signature::VoteSignature;
 use holdfast_probe::Digest;
-use holdfast_types::logic_version::{ABSTENTION_REASONS, SIGNED_VOTES};
+use holdfast_types::logic_version::{ABSTENTION_REASONS, FAILURE_RATIO, SIGNED_VOTES};
 use holdfast_types::{AgentId, BootId, ServiceId, SharedMap};
 use holdfast_wire::agent::{Bulletin, BulletinReply};
 use holdfast_wire::peer::{MessageKind, WireError};
@@ -336,7 +336,11 @@ impl Reporter {
         mut observations: Vec<Observation>,
         progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
-        if self.group.view().borrow().answers.logic_version < ABSTENTION_REASONS {
+        let version = self.group.view().borrow().answers.logic_version;
+        if version < FAILURE_RATIO {
+            observations.iter_mut().for_each(|observation| observation.failure_percent = 0);
+        }
+        if version < ABSTENTION_REASONS {
             observations.iter_mut().for_each(|observation| observation.abstention = None);
         }
         let (agent, boot) = (self.agent, self.boot);
@@ -443,6 +447,7 @@ mod tests {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         (0..count).map(observation).collect()
     }

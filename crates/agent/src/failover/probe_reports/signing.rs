@@ -132,6 +132,7 @@ mod tests {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         let (agent, boot, extent) = (AgentId(1), BootId(1), Extent::Changes);
         let observations = (0..1024).map(observation).collect();

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_types::logic_version::{MASS_FAILURE_SETTINGS, UPGRADE_CONTROL};
+use holdfast_types::logic_version::{EXEMPT_OUTAGES, MASS_FAILURE_SETTINGS, UPGRADE_CONTROL};
 use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use pb::settings_change::Moves;
@@ -54,6 +54,10 @@ pub(crate) struct SetArgs {
     /// Start a region's plan automatically only when most other regions see that region as down.
     #[arg(long, value_name = "BOOL")]
     evacuate_by_others: Option<bool>,
+    /// Exempt outages from `--max-moves` and `--max-removed-percent`: traffic leaves at once what all reporting
+    /// observers find down, if a healthy alternative exists.
+    #[arg(long, value_name = "BOOL")]
+    exempt_outages: Option<bool>,
 }
 
 fn parse_moves(text: &str) -> Result<Moves, String> {
@@ -99,6 +103,7 @@ fn page(settings: &pb::Settings) -> Page {
         ("max_removed_percent", bound(settings.max_removed_percent)),
         ("panic_percent", bound(settings.panic_percent)),
         ("evacuate_by_others", settings.evacuate_by_others.to_string()),
+        ("exempt_outages", settings.exempt_outages.to_string()),
     ] {
         table.row([Cell::new(name), Cell::new(value)]);
     }
@@ -107,7 +112,9 @@ fn page(settings: &pb::Settings) -> Page {
 
 async fn set(args: SetArgs, session: &Session) -> Outcome {
     let mut client = session.client()?;
-    if args.max_removed_percent.or(args.panic_percent).is_some()
+    if args.exempt_outages.is_some() {
+        client = knowing(&client, EXEMPT_OUTAGES).await?;
+    } else if args.max_removed_percent.or(args.panic_percent).is_some()
         || args.evacuate_by_others.is_some()
     {
         client = knowing(&client, MASS_FAILURE_SETTINGS).await?;
@@ -123,6 +130,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
         max_removed: args.max_removed_percent,
         panic: args.panic_percent,
         evacuate_by_others: args.evacuate_by_others,
+        exempt_outages: args.exempt_outages,
     };
     let message =
         pb::ChangeSettingsRequest { request_id: client.request_id(), change: Some(change) };
@@ -166,10 +174,12 @@ mod tests {
             max_removed_percent: None,
             panic_percent: Some(50),
             evacuate_by_others: false,
+            exempt_outages: true,
         };
         let text = page(&settings).render(Format::Csv, false).expect("it has rows");
         let expected = "setting,value\nttl_floor,5s\nwarm_up,1s\nmax_moves,none\nwindow,60s\n\
-            upgrade_after,1d00h\nmax_removed_percent,none\npanic_percent,50\nevacuate_by_others,false\n";
+            upgrade_after,1d00h\nmax_removed_percent,none\npanic_percent,50\nevacuate_by_others,false\n\
+            exempt_outages,true\n";
         assert_eq!(text, expected);
     }
 }

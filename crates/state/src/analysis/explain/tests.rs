@@ -43,6 +43,7 @@ fn an_answer_outlasts_its_outage_once_something_that_it_holds_is_up() {
         checks: Vec::new(),
         role: None,
         serves_reads: false,
+        ejected: false,
         flaps: Default::default(),
     };
     let down = endpoint("eu-1", Verdict::Down);

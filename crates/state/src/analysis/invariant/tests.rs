@@ -69,6 +69,7 @@ fn report(agent: u64, sequence: u64, first: ObserverState) -> Command {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         }
     };
     let observations = spec.endpoints().enumerate().map(observation).collect();

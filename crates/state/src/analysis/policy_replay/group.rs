@@ -158,6 +158,7 @@ impl Group {
                 abstention: None,
                 role: None,
                 drill_fault: None,
+                failure_percent: 0,
             });
         }
         if !observations.is_empty() {

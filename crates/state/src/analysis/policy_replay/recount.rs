@@ -149,5 +149,6 @@ fn opinion(state: ObserverState, at: Timestamp) -> OpinionState {
         abstention: None,
         role: None,
         drill_fault: None,
+        failure_percent: 0,
     }
 }

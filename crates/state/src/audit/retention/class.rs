@@ -84,6 +84,7 @@ impl RetentionClass {
                 Self::Alert
             }
             E::VerdictChanged { .. }
+            | E::EjectionChanged { .. }
             | E::CheckUnjudged { .. }
             | E::CheckJudged { .. }
             | E::ReachChanged { .. }

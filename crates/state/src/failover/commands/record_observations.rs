@@ -141,6 +141,7 @@ impl State {
             vote,
             role: observation.role,
             drill_fault: observation.drill_fault,
+            failure_percent: observation.failure_percent,
         };
         self.change_check(target, |check| check.opinions.insert(report.agent, opinion));
         work.touch(&target.service, Touch::Observed);
@@ -261,6 +262,7 @@ fn says_again(known: &OpinionState, report: &Report, observation: &Observation) 
         && known.state == observation.state
         && known.role == observation.role
         && known.drill_fault == observation.drill_fault
+        && known.failure_percent == observation.failure_percent
         && known.since == observation.since
         && known.band == band(observation.latency)
         && known.failure.as_deref().map(kind) == observation.failure.as_ref().map(kind)

@@ -92,6 +92,7 @@ impl Pair {
                 abstention: None,
                 role: *role,
                 drill_fault: None,
+                failure_percent: 0,
             }
         };
         let observations = ["e1", "e2"].into_iter().zip(roles).map(observation).collect();

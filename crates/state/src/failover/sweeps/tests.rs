@@ -98,6 +98,7 @@ impl Group {
                     abstention: None,
                     role: None,
                     drill_fault: None,
+                    failure_percent: 0,
                 });
             }
         }

@@ -73,6 +73,7 @@ fn report(state: &State, agent: u64, opinions: [ObserverState; 2]) -> Report {
             abstention,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         }
     };
     let observations = ["e1", "e2"].into_iter().zip(opinions).map(observation).collect();

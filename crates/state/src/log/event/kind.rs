@@ -41,6 +41,7 @@ impl Event {
             Self::EndpointRegistered { .. } => "endpoint.registered",
             Self::EndpointDeregistered { .. } => "endpoint.deregistered",
             Self::VerdictChanged { .. } => "verdict.changed",
+            Self::EjectionChanged { .. } => "ejection.changed",
             Self::CheckUnjudged { .. } => "check.unjudged",
             Self::CheckJudged { .. } => "check.judged",
             Self::SelectionChanged { .. } => "selection.changed",

@@ -122,6 +122,7 @@ impl Group {
             abstention,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         self.must(Command::RecordObservations(Report {
             agent: AgentId(agent),

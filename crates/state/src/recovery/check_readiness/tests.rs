@@ -105,6 +105,7 @@ impl Group {
                 abstention: None,
                 role: None,
                 drill_fault: None,
+                failure_percent: 0,
             }
         };
         let (sequence, observations) =

@@ -157,6 +157,7 @@ impl Shop {
                 abstention: None,
                 role: None,
                 drill_fault: None,
+                failure_percent: 0,
             }
         };
         let observations = endpoints.iter().map(observation).collect();

@@ -169,6 +169,7 @@ impl Site {
                     abstention: None,
                     role: None,
                     drill_fault: None,
+                    failure_percent: 0,
                 });
             }
         }

@@ -130,6 +130,7 @@ fn see(state: &mut State, opinions: [ObserverState; 2]) {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         }
     };
     let observations = ["e1", "e2"].into_iter().zip(opinions).map(observation).collect();

@@ -18,6 +18,7 @@ message!(Settings => pb::Settings {
     max_removed_percent: Option<Narrow>,
     panic_percent: Option<Narrow>,
     evacuate_by_others,
+    exempt_outages,
 });
 
 impl Convert for SettingsChange {
@@ -35,6 +36,7 @@ impl Convert for SettingsChange {
             max_removed: self.max_removed_percent.map(share),
             panic: self.panic_percent.map(share),
             evacuate_by_others: self.evacuate_by_others,
+            exempt_outages: self.exempt_outages,
         }
     }
 
@@ -52,6 +54,7 @@ impl Convert for SettingsChange {
             max_removed_percent: from_share("max_removed_percent", proto.max_removed)?,
             panic_percent: from_share("panic_percent", proto.panic)?,
             evacuate_by_others: proto.evacuate_by_others,
+            exempt_outages: proto.exempt_outages,
         })
     }
 }

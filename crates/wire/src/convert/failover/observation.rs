@@ -10,7 +10,9 @@ use holdfast_types::{AgentId, BootId, Timestamp};
 use crate::codec::REPORT_FORMAT;
 use crate::convert::Convert;
 use crate::convert::mapping::{Nested, Text, message};
-use crate::convert::primitive::{enumerated, enumeration, from_list, list, ns, optional, required};
+use crate::convert::primitive::{
+    enumerated, enumeration, from_list, list, narrow, ns, optional, required,
+};
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -71,6 +73,7 @@ impl Convert for Observation {
             role: self.role.as_ref().map(Convert::to_proto),
             abstention: self.abstention.as_ref().map(Convert::to_proto),
             drill_fault_ms: self.drill_fault.map(|since| since.0),
+            failure_percent: self.failure_percent.into(),
         }
     }
 
@@ -85,6 +88,7 @@ impl Convert for Observation {
             since: Timestamp(proto.since_ms),
             abstention: optional("abstention", proto.abstention)?,
             drill_fault: proto.drill_fault_ms.map(Timestamp),
+            failure_percent: narrow("failure_percent", proto.failure_percent)?,
         })
     }
 }

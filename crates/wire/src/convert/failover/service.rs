@@ -246,6 +246,7 @@ message!(FailoverRules => pb::FailoverRules {
     prevent_cross_region,
     reroute: Option<Box<Nested>>,
     max_hold_down as max_hold_down_ms: Option<Millis>,
+    max_failure_percent: Option<Narrow>,
     without_headroom: Nested,
 });
 

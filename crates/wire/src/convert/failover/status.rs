@@ -218,6 +218,7 @@ fn check_status(service: &ServiceStatus, status: &CheckStatus) -> pb::CheckStatu
         opinions: list(&status.opinions.to_vec()),
         effect: effect.unwrap_or_default().to_proto(),
         comparison: status.comparison.as_deref().map(Convert::to_proto),
+        failure_percent: status.failure_percent.into(),
     }
 }
 
@@ -232,6 +233,7 @@ fn endpoint_status(service: &ServiceStatus, status: &EndpointStatus) -> pb::Endp
         lease: service.leased.get(&status.endpoint).map(Convert::to_proto),
         since_ms: status.since.0,
         flaps: status.flaps.0.into(),
+        ejected: status.ejected,
         flapping_until_ms: service.flapping_until(status).map(|until| until.0),
         weight_percent: service.weight_percent(status).map(u32::from),
         checks: status.checks.iter().map(|one| check_status(service, one)).collect(),

@@ -112,9 +112,9 @@ prop_compose! {
         target in target(), fingerprint: u64, state in observer_state(), failure in of(failure().boxed()),
         latency in any::<u64>().prop_map(Duration::from_nanos), since in stamp(), abstention in of(abstention().boxed()),
         role in of(select(vec![EndpointRole::Primary, EndpointRole::Standby, EndpointRole::Lagging])),
-        drill_fault in of(stamp()),
+        drill_fault in of(stamp()), failure_percent: u8,
     ) -> Observation {
-        Observation { target, fingerprint, state, failure, latency, since, abstention, role, drill_fault }
+        Observation { target, fingerprint, state, failure, latency, since, abstention, role, drill_fault, failure_percent }
     }
 }
 
@@ -226,10 +226,11 @@ prop_compose! {
     pub(in crate::tests) fn settings()(
         warm_up in ms(), max_moves: Option<u32>, window in ms(), ttl_floor in ms(),
         upgrade_after in of(ms()), max_removed_percent: Option<u8>, panic_percent: Option<u8>,
-        evacuate_by_others: bool,
+        evacuate_by_others: bool, exempt_outages: bool,
     ) -> Settings {
         Settings {
             warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent, evacuate_by_others,
+            exempt_outages,
         }
     }
 }
@@ -238,10 +239,11 @@ prop_compose! {
     pub(in crate::tests) fn settings_change()(
         warm_up in of(ms()), max_moves: Option<Option<u32>>, window in of(ms()),
         ttl_floor in of(ms()), upgrade_after in of(ms()), max_removed_percent: Option<Option<u8>>,
-        panic_percent: Option<Option<u8>>, evacuate_by_others: Option<bool>,
+        panic_percent: Option<Option<u8>>, evacuate_by_others: Option<bool>, exempt_outages: Option<bool>,
     ) -> SettingsChange {
         SettingsChange {
             warm_up, max_moves, window, ttl_floor, upgrade_after, max_removed_percent, panic_percent, evacuate_by_others,
+            exempt_outages,
         }
     }
 }

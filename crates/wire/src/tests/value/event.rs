@@ -185,6 +185,11 @@ pub(in crate::tests) fn small_event() -> impl Strategy<Value = Event> {
         any::<u32>().prop_map(|version| Event::LogicVersionRaised { version }),
         (any::<bool>(), text())
             .prop_map(|(running, reason)| Event::MonitoringChanged { running, reason }),
+        (endpoint_name(), any::<(bool, u8)>()).prop_map(
+            |(endpoint, (ejected, failure_percent))| {
+                Event::EjectionChanged { endpoint, ejected, failure_percent }
+            }
+        ),
         generation_event().boxed(),
         (dns_name(), text(), any::<(u32, u32, u32)>(), text()).prop_map(
             |(zone, from, (serial, added, removed), digest)| Event::ZoneCopied {

@@ -125,7 +125,7 @@ prop_compose! {
         exclusive in of((ms(), any::<bool>(), of(resource_name())).boxed()),
         switchover in of((resource_name(), of(ms())).boxed()),
         prevent_cross_region: bool, reroute in of((region(), matches(), ms()).boxed()),
-        (max_hold_down, without_headroom) in (of(ms()), select(vec![
+        (max_hold_down, max_failure_percent, without_headroom) in (of(ms()), any::<Option<u8>>(), select(vec![
             WithoutHeadroom::Proceed, WithoutHeadroom::Spill, WithoutHeadroom::Approve,
         ])).boxed(),
     ) -> FailoverRules {
@@ -137,7 +137,7 @@ prop_compose! {
         });
         FailoverRules {
             mode, failback, hold_down, cooldown, max_moves, window, all_down, exclusive, prevent_cross_region, reroute,
-            max_hold_down, without_headroom,
+            max_hold_down, without_headroom, max_failure_percent,
         }
     }
 }

@@ -49,6 +49,7 @@ impl World {
             abstention: None,
             role: None,
             drill_fault: None,
+            failure_percent: 0,
         };
         change(&mut observation);
         self.must(Command::RecordObservations(Report {
