@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::decision::BlockReason;
 
+/// Fewest endpoints among which a high share of failures casts doubt on the checks.
+pub const MIN_PANIC_ENDPOINTS: usize = 20;
+
 /// What the brakes on removals remember.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removals {
