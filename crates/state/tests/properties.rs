@@ -18,6 +18,7 @@ use std::net::IpAddr;
 use holdfast_failover::answer::{AnswerData, AnswerRecord, Code, Kind, answer};
 use holdfast_failover::candidate_answers::CandidateAnswers;
 use holdfast_failover::decision::{Basis, BlockReason, Cause};
+use holdfast_failover::observation::ObserverState;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::Admission;
 use holdfast_failover::status::ServiceStatus;
@@ -28,7 +29,7 @@ use holdfast_state::audit::chain::Record;
 use holdfast_state::log::event::Event;
 use holdfast_state::view::View;
 use holdfast_state::{Actor, Applied, Command, Entry, State, conditions};
-use holdfast_types::spec::{Address, Policy, Pool, RecordData};
+use holdfast_types::spec::{Address, Policy, Pool, RecordData, Tier};
 use holdfast_types::zone::patch::ZonePatch;
 use holdfast_types::{AgentId, EndpointName, GroupId, ServiceId, Timestamp};
 use intent::{Intent, intents, intents_with_objectives};
@@ -97,7 +98,7 @@ impl Watched {
         for (id, status) in view.services.iter() {
             let observed = ask(self.node, view, status, index);
             let answered = checker.check_answer(&observed);
-            prop_assert_eq!(answered, Ok(()), "service {} at entry {}", id, index);
+            prop_assert_eq!(answered, Ok(()), "{} at entry {}: {:?}", id, index, status.selection);
             // The answer follows a placement, and its end, in the next entry.
             let data = self.state.snapshot();
             let is_due = data.services.get(id).is_some_and(|it| it.recheck == Some(data.at));
@@ -217,6 +218,26 @@ fn with_patch(entry: &Entry, state: &State) -> Entry {
     entry
 }
 
+/// Turns most reports of down into failure ratios, and switches on the rules that use them.
+fn make_failures_partial(command: &mut Command, index: u64, exempts_outages: bool) {
+    match command {
+        Command::ApplyService { service, .. } => {
+            service.failover.max_failure_percent = Some(40);
+            service.dns.tier = Tier::new((index % 5) as u8);
+        }
+        Command::ChangeSettings(change) => change.exempt_outages = Some(exempts_outages),
+        Command::RecordObservations(report) if index % 16 < 12 => {
+            for observation in &mut report.observations {
+                if observation.failure.take().is_some() {
+                    observation.state = ObserverState::Up;
+                    observation.failure_percent = [20, 45, 60, 80][index as usize % 4];
+                }
+            }
+        }
+        _ => {}
+    }
+}
+
 fn tick(at: Timestamp) -> Entry {
     Entry {
         at,
@@ -299,6 +320,21 @@ proptest! {
     #[test]
     fn nothing_passes_a_safety_rule_unnamed(intents in safety::intents_with_rules(ENTRIES)) {
         log_of(&intents, &mut Checker::new())?;
+    }
+
+    /// Every invariant holds with ejections, tiers and exempt outages, and an ejection never leaves a service all down.
+    #[test]
+    fn partial_failures_keep_every_invariant(intents in intents(ENTRIES), exempts_outages: bool) {
+        let mut checker = Checker::new();
+        let mut watched = Watched::new(1);
+        let mut clock = Timestamp(1_767_225_600_000);
+        for (index, intent) in (1..).zip(&intents) {
+            let mut entry = lower(intent, &watched.state, &mut clock);
+            if watched.state.snapshot().logic_version == State::LOGIC_VERSION {
+                make_failures_partial(&mut entry.command, index, exempts_outages);
+            }
+            watched.apply(&mut checker, index, &entry)?;
+        }
     }
 
     /// No service is in two open runs, and no run is stuck.

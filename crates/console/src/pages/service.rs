@@ -252,6 +252,7 @@ fn notes(data: &ServiceData, status: &pb::EndpointStatus) -> String {
     });
     let flags = [
         (is_drained, "drained"),
+        (status.ejected, "ejected"),
         (status.flapping_until_ms.is_some_and(|until| until > data.now.at_ms), "flapping"),
         (status.stale, "stale health status"),
         (status.partial, "observers disagree"),

@@ -44,12 +44,15 @@ impl EndpointState {
 }
 
 impl ServiceState {
-    /// Returns the checks that are down somewhere without taking an endpoint down.
+    /// Returns the checks that fail somewhere without taking an endpoint down.
     pub(crate) fn degrading_checks(&self) -> BTreeSet<&CheckName> {
         let failing = self.endpoints.values().flat_map(|endpoint| {
-            endpoint
-                .verdicts()
-                .filter(|check| combine::degrades(&self.spec, *check, endpoint.verdict))
+            endpoint.checks.iter().filter(|(name, check)| {
+                let ratio = (*name, check.failure_percent);
+                combine::degrades(&self.spec, (name, check.verdict), endpoint.verdict)
+                    || combine::is_intermittent(&self.spec, ratio, endpoint.verdict)
+                        && !endpoint.expected_down
+            })
         });
         failing.map(|(name, _)| name).collect()
     }

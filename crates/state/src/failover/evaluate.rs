@@ -17,8 +17,8 @@ use holdfast_failover::selection::{
 };
 use holdfast_types::id::{EndpointName, Epoch, OverrideId, PoolName, ServiceId};
 use holdfast_types::logic_version::{
-    BUDGET_ON_RECOVERY, DRAINED_BEFORE_DOWN, DUAL_STACK, JOINT_READMISSION, POOL_MOVES_ONLY,
-    RECOVERY_PLANS,
+    BOUNDED_DAMPING, BUDGET_ON_RECOVERY, BUDGETS_BY_TIER, DRAINED_BEFORE_DOWN, DUAL_STACK,
+    JOINT_READMISSION, POOL_MOVES_ONLY, RECOVERY_PLANS,
 };
 use holdfast_types::spec::{AddressFamily, AllDown, Endpoint, Policy, Pool, Service, Settings};
 use holdfast_types::time::Timestamp;
@@ -27,6 +27,7 @@ use super::reroutes::RerouteContext;
 use super::writers::Proposal;
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
+use crate::resources::maintenance::Covered;
 use crate::{EndpointState, OpinionState, ServiceState, State};
 
 /// Returns the all-down policy that chose the answer, if nothing is up.
@@ -42,7 +43,11 @@ impl State {
     pub(crate) fn evaluate_touched(&mut self, work: &mut ApplyContext<'_>) {
         let mut judged = self.judge_ahead(work);
         let touched = core::mem::take(&mut work.touched);
-        for (id, touch) in &touched {
+        let mut in_order: Vec<_> = touched.iter().collect();
+        if self.data.logic_version >= BUDGETS_BY_TIER {
+            in_order.sort_by_cached_key(|(id, _)| self.data.services.get(id).map(|it| it.tier()));
+        }
+        for (id, touch) in in_order {
             let stale = judged.remove(id).unwrap_or_else(|| self.judge(work, id));
             self.note_unjudged(work, id);
             if self.is_frozen(id) {
@@ -67,15 +72,10 @@ impl State {
         touch: Touch,
         stale: &BTreeSet<EndpointName>,
     ) {
-        let (at, group_full_until) = (self.data.at, self.group_full_until());
+        let at = self.data.at;
+        let group_full_until = self.move_budget_wait(id);
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
-        let mut covered = self.covered(id);
-        covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
-        let mut recheck = None;
-        if self.data.logic_version >= RECOVERY_PLANS {
-            recheck = self.admit_window_drains(work, id, &mut covered.drained);
-            self.end_yielding_fault(work, id);
-        }
+        let (covered, recheck) = self.settle_windows_and_faults(work, id);
         let leader = self.leader_of_moves(id);
         let stored = self.data.services.get(id);
         let is_approved =
@@ -86,16 +86,15 @@ impl State {
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let paused_until = self.paused_until(id);
-        let (room, version) = (self.removal_room(), self.data.logic_version);
+        let room = self.removal_room(id);
+        let version = self.data.logic_version;
         let decision = self.change_service(id, |service, data| {
             forget_old_moves(service, at);
-            let mut footings = footings_of(service, &orders, stale);
-            for (name, footing) in &mut footings {
-                footing.drained |= covered.drained.contains(name);
-            }
+            let mut footings = footings_of(service, &orders, stale, &covered.drained);
             service.apply_roles(&mut footings);
             let pin = pin_of(&service.spec, &orders);
             service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), leader);
+            service.apply_ejections(work, &mut footings, pin.map(|(pool, _)| pool), at);
             service.prefer_ready_standbys(&mut footings);
             if paused_until.is_none() {
                 service.lead_to_placed_pool(&footings);
@@ -106,7 +105,11 @@ impl State {
             let hold =
                 hold.filter(|_| !is_approved || approved.is_some_and(|it| it.family.is_some()));
             let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
-            let guide = service.guide(version);
+            let guide = SelectionConstraints {
+                exempts_outages: data.settings.exempt_outages,
+                bounds_damping: version >= BOUNDED_DAMPING,
+                ..service.guide(version)
+            };
             let decision = decide(&Inputs {
                 spec: &service.spec,
                 declared: touch == Touch::Declared,
@@ -139,6 +142,22 @@ impl State {
         self.take(work, id, touch, decision);
         self.settle_readers(work, id, &footings);
         self.settle_routes(work, id, &RerouteContext { footings, held_pools: covered.held });
+    }
+
+    /// Returns what windows may do to a service, and when to ask again. Ends a fault that must yield.
+    fn settle_windows_and_faults(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        id: &ServiceId,
+    ) -> (Covered, Option<Timestamp>) {
+        let mut covered = self.covered(id);
+        covered.drained.retain(|name| Some(name) != self.plan_managed_writer(id));
+        let mut recheck = None;
+        if self.data.logic_version >= RECOVERY_PLANS {
+            recheck = self.admit_window_drains(work, id, &mut covered.drained);
+            self.end_yielding_fault(work, id);
+        }
+        (covered, recheck)
     }
 
     /// Returns the endpoints that a manual failover drains, and no other override, window or plan.
@@ -200,7 +219,9 @@ impl State {
             service.automatic = automatic;
             service.blocked = blocked.map(Box::new);
             service.recheck = recheck;
-            if pools_only {
+            if *data.logic_version >= BOUNDED_DAMPING {
+                service.departures.clear();
+            } else if pools_only {
                 note_departures(service, from.as_deref(), at);
             }
             service.steps = steps;
@@ -227,7 +248,9 @@ impl State {
             };
             if cause.is_automatic() && counts {
                 service.moves.push(at);
-                count_move(data.moves, at);
+                if cause != Cause::Failed || !data.settings.exempt_outages {
+                    count_move(data.moves, at);
+                }
             }
             work.emit_as_group(Some(id), event);
             Some(service.spec.dns.name.clone())
@@ -235,19 +258,6 @@ impl State {
         if let Some(name) = changed.flatten() {
             self.touch_zone(&name, work.index);
         }
-    }
-
-    /// Returns the time at which the group's budget has room again, if it has none.
-    pub(crate) fn group_full_until(&mut self) -> Option<Timestamp> {
-        let at = self.data.at;
-        let window = self.data.settings.window;
-        while self.data.moves.front().is_some_and(|&moved| moved + window <= at) {
-            self.data.unindexed().moves.pop_front();
-        }
-        let max = self.data.settings.max_moves? as usize;
-        let over = self.data.moves.len().checked_sub(max)?;
-        let oldest = self.data.moves.get(over).or(self.data.moves.back())?;
-        Some(*oldest + window)
     }
 }
 
@@ -307,6 +317,7 @@ fn footings_of(
     service: &ServiceState,
     orders: &[Override],
     stale: &BTreeSet<EndpointName>,
+    window_drains: &BTreeSet<EndpointName>,
 ) -> BTreeMap<EndpointName, Footing> {
     let footing = |(name, state): (&EndpointName, &EndpointState)| {
         let declared = if orders.is_empty() { None } else { service.spec.endpoint(name) };
@@ -317,6 +328,7 @@ fn footings_of(
         let lengthened = state.flaps.hold_down(rules).saturating_sub(rules.hold_down);
         let mut footing = Footing {
             judged: state.verdict,
+            drained: window_drains.contains(name),
             up_since: up.then(|| state.since + lengthened),
             stale,
             flapping: state.flaps.is_flapping(),

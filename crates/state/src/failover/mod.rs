@@ -1,10 +1,13 @@
 //! Failover: stores observations, derives verdicts (`verdicts`), and selects the endpoints to serve
 //! (`evaluate`).
 
+mod budgets;
 mod check_effects;
 pub(crate) mod commands;
 mod endpoint_roles;
 mod evaluate;
+mod expected_downtime;
+mod failure_ratios;
 mod missing_quorum;
 pub(crate) mod observers;
 pub mod offline_override;

@@ -6,8 +6,9 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
-use holdfast_failover::removals::{RemovalRoom, is_panic};
+use holdfast_failover::removals::{MIN_PANIC_ENDPOINTS, is_panic};
 use holdfast_types::id::{EndpointName, ServiceId};
+use holdfast_types::logic_version::EXPECTED_DOWNTIME;
 
 use super::sweeps::SweepScope;
 use crate::State;
@@ -33,19 +34,16 @@ impl State {
         for id in self.unchecked.services.clone() {
             self.count_endpoints(&id);
         }
-        let census = &self.index.census;
-        let panics = is_panic(&self.data.settings, census.down, census.all);
+        let counts = self.index.census.total;
+        let has_enough = counts.expected_up >= MIN_PANIC_ENDPOINTS
+            || self.data.logic_version < EXPECTED_DOWNTIME;
+        let panics = has_enough && is_panic(&self.data.settings, counts.down, counts.expected_up);
         let at = self.data.at;
         self.data.unindexed().removals.panic_since = panics.then(|| since.unwrap_or(at));
         if panics != since.is_some() {
             self.sweep(work, SweepScope::Unremoved);
         }
         stale
-    }
-
-    /// Returns how many dead endpoints may leave an answer; `None` if nothing limits it.
-    pub(super) fn removal_room(&self) -> Option<RemovalRoom> {
-        self.data.removals.room(&self.data.settings, self.index.census.all, self.data.at)
     }
 
     /// Counts endpoints that left an answer against the budget, if there is one.

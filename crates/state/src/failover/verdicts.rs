@@ -31,6 +31,7 @@ impl State {
         id: &ServiceId,
     ) -> BTreeSet<EndpointName> {
         self.drop_void_opinions(id);
+        let downtime = self.expected_downtime(id);
         let mut stale = BTreeSet::new();
         let mut changed: Vec<(EndpointName, Ruling)> = Vec::new();
         self.change_service(id, |service, data| {
@@ -46,15 +47,20 @@ impl State {
                 }
                 endpoint.judge_role(&service.spec, after, observers);
                 endpoint.compare_shadows(&service.spec, after, *data.at);
+                if after != before {
+                    endpoint.verdict = after;
+                    endpoint.never_up = logic_version >= NEVER_UP_ENDPOINTS
+                        && (before, after) == (Verdict::Unknown, Verdict::Down);
+                }
+                endpoint.expected_down =
+                    downtime.as_ref().is_some_and(|it| it.covers(name, endpoint));
                 if after == before {
                     continue;
                 }
-                endpoint.verdict = after;
-                endpoint.never_up = logic_version >= NEVER_UP_ENDPOINTS
-                    && (before, after) == (Verdict::Unknown, Verdict::Down);
                 if logic_version >= FLAP_DAMPING {
                     let (rules, lasted) = (&service.spec.failover, data.at.since(endpoint.since));
-                    let has_failed = (before, after) == (Verdict::Up, Verdict::Down);
+                    let has_failed =
+                        (before, after) == (Verdict::Up, Verdict::Down) && !endpoint.expected_down;
                     endpoint.flaps = endpoint.flaps.after(rules, lasted, has_failed);
                 }
                 endpoint.since = *data.at;
@@ -115,6 +121,9 @@ impl EndpointCheckResults {
                 state.verdict = verdict;
             }
             let fresh = tally.is_none_or(|tally| !tally.stale);
+            if fresh {
+                state.failure_percent = observers.failure_percent(spec, state);
+            }
             Ruling { check: check.clone(), verdict: state.verdict, was, heartbeat, fresh }
         };
         Self { rulings: endpoint.checks.iter_mut().map(rule).collect() }

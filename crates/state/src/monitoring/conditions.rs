@@ -25,7 +25,7 @@ use holdfast_types::id::{
     AgentId, EndpointName, IncidentId, RegionName, ResourceName, RunId, ServiceId,
 };
 use holdfast_types::logic_version::{EARLY_WARNINGS, REDUNDANCY_BY_LOCATION};
-use holdfast_types::spec::{AddressFamily, Pool, Service};
+use holdfast_types::spec::{AddressFamily, Mode, Pool, Service};
 use holdfast_types::time::Timestamp;
 use holdfast_types::zone::copied::Problem;
 
@@ -39,7 +39,7 @@ use crate::failover::observers::lacks_observers;
 use crate::failover::outages::outage_of;
 use crate::failover::sweeps::SweepScope;
 use crate::store::index::{JourneyIndex, RegionIndex};
-use crate::{AgentState, ServiceState, Snapshot, ZoneState};
+use crate::{AgentState, EndpointState, ServiceState, Snapshot, ZoneState};
 
 /// Time before the end of an order at which people are warned.
 const WARNED_BEFORE: Duration = Duration::from_secs(3600);
@@ -277,7 +277,10 @@ impl OfService<'_> {
                 }
             }
         }
-        if down == 0 || up.len() + down != service.endpoints.len() {
+        let is_unexpected = |it: &EndpointState| it.verdict == Verdict::Down && !it.expected_down;
+        if !service.endpoints.values().any(is_unexpected)
+            || up.len() + down != service.endpoints.len()
+        {
             return;
         }
         let redundancy = &service.spec.context.redundancy;
@@ -336,7 +339,7 @@ impl OfService<'_> {
         }
     }
 
-    /// Returns how many endpoints of a pool are up, and how many have failed.
+    /// Returns how many endpoints of a pool are up, and how many have failed unexpectedly.
     ///
     /// An endpoint that an operator or a plan drained may go down: the clients left it before.
     fn count(&self, pool: &Pool, orders: &[&Override]) -> (usize, usize) {
@@ -347,10 +350,26 @@ impl OfService<'_> {
                     _ => false,
                 })
         };
-        let names = || pool.endpoints.iter().map(|endpoint| &endpoint.name);
-        let up = names().filter(|name| self.verdict(name) == Verdict::Up);
-        let down = names().filter(|name| self.verdict(name) == Verdict::Down && !is_drained(name));
+        // Running on a standby is news even if the preferred pool has never been up.
+        let serving =
+            self.service.selection.active.as_ref().and_then(|it| self.service.pool_named(it));
+        let is_preferred = serving.is_some_and(|serving| pool.priority < serving.priority);
+        let is_news =
+            |state: &EndpointState| !state.expected_down || state.never_up && is_preferred;
+        let names = pool.endpoints.iter().map(|endpoint| &endpoint.name);
+        let states = names.filter_map(|name| Some((name, self.service.endpoints.get(name)?)));
+        let up = states.clone().filter(|(_, state)| state.verdict == Verdict::Up && !state.ejected);
+        let down = states
+            .filter(|(name, state)| state.has_failed() && is_news(state) && !is_drained(name));
         (up.count(), down.count())
+    }
+
+    /// Returns `true` for an observed service that has never been up, such as a trial import.
+    fn is_untried(&self) -> bool {
+        let states = || self.service.endpoints.values();
+        self.service.spec.failover.mode == Mode::Observe
+            && states().any(|state| state.expected_down)
+            && states().all(|state| state.never_up)
     }
 
     fn verdict(&self, endpoint: &EndpointName) -> Verdict {
@@ -374,7 +393,7 @@ impl OfService<'_> {
             AlertFamily::CheckUnjudged | AlertFamily::DrillOverdue | AlertFamily::OverrideEnds
         );
         let mut severity = family.severity(spec.dns.tier);
-        if follows && !self.above.is_empty() {
+        if follows && (!self.above.is_empty() || self.is_untried()) {
             severity = severity.min(Severity::Warning);
         }
         let labels = spec.context.metadata.labels().chain(labels).chain(more.iter().copied());

@@ -15,13 +15,13 @@ use core::slice;
 use holdfast_ops::alert::{AlertKey, Labels, labels_of_endpoint};
 use holdfast_ops::resource::{ResourceKey, ResourceKind};
 use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
-use holdfast_types::logic_version::{EARLY_WARNINGS, MONITORING_LIMITS};
+use holdfast_types::logic_version::{EARLY_WARNINGS, EXPECTED_DOWNTIME, MONITORING_LIMITS};
 use holdfast_types::spec::Service;
 use holdfast_types::time::Timestamp;
 
-use crate::State;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::resources::window_schedule::under_way;
+use crate::{EndpointState, State};
 
 /// What the present windows do to a service.
 #[derive(Debug, Default)]
@@ -65,6 +65,19 @@ impl State {
             }
         }
         covered
+    }
+
+    /// Returns the endpoints of a service that a present window drains or mutes.
+    pub(crate) fn in_maintenance(&self, service: &Service) -> BTreeSet<EndpointName> {
+        let windows = self.index.windows.downtimes.iter().filter(|(name, _)| self.is_on(name));
+        let windows: Vec<_> = windows.map(|(_, covers)| covers).collect();
+        if windows.is_empty() {
+            return BTreeSet::new();
+        }
+        self.endpoints_of(service)
+            .filter(|(.., labels)| windows.iter().any(|covers| covers.matches(labels)))
+            .map(|(_, endpoint, _)| endpoint.clone())
+            .collect()
     }
 
     /// Ends the effects of a window whose declaration or plan changes, if it is under way.
@@ -129,6 +142,7 @@ impl State {
 
     /// Marks the services with endpoints that these windows cover, so that they are decided again.
     fn touch_covered(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
+        self.touch_failing(work, names);
         let windows = names.iter().filter_map(|name| self.index.windows.steering(name));
         let windows: Vec<_> = windows.collect();
         if windows.is_empty() {
@@ -138,6 +152,22 @@ impl State {
         for (id, service) in &self.data.services {
             if self.endpoints_of(&service.spec).any(|(.., labels)| is_covered(&labels)) {
                 work.touch(id, Touch::Ordered);
+            }
+        }
+    }
+
+    /// Marks the services whose failures these windows begin or cease to explain.
+    fn touch_failing(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
+        if self.data.logic_version < EXPECTED_DOWNTIME {
+            return;
+        }
+        for covers in names.iter().filter_map(|name| self.index.windows.downtimes.get(name)) {
+            for (id, service) in &self.data.services {
+                if service.endpoints.values().any(EndpointState::is_failing)
+                    && self.endpoints_of(&service.spec).any(|(.., labels)| covers.matches(&labels))
+                {
+                    work.touch(id, Touch::Observed);
+                }
             }
         }
     }

@@ -5,7 +5,7 @@ mod dns_providers;
 pub mod drift;
 mod freezes;
 pub(crate) mod history;
-mod maintenance;
+pub(crate) mod maintenance;
 mod provisional;
 mod record_plan;
 pub mod revision;

@@ -18,7 +18,7 @@ use crate::analysis::failed_endpoints::usual_failure;
 /// Most endpoints that a sentence names.
 const MOST_NAMED: usize = 3;
 
-/// A check that is down, and degrades its service without taking an endpoint down.
+/// A check that is down or fails intermittently, and degrades its service without taking an endpoint down.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailingCheck<'a> {
     /// Declaration of the check.
@@ -68,7 +68,7 @@ pub fn failing_checks<'a>(status: &'a ServiceStatus) -> Vec<FailingCheck<'a>> {
         let down = states_of(status, check).filter(|(endpoint, one)| {
             combine::degrades(&status.spec, (&one.check, one.verdict), endpoint.verdict)
         });
-        let (_, first) = down.clone().next()?;
+        let Some((_, first)) = down.clone().next() else { return intermittent(status, check) };
         let cause = usual_failure(&status.spec, first).unwrap_or_else(|| match check.kind {
             CheckKind::Heartbeat(_) => "no heartbeat".to_string(),
             _ => "last known result".to_string(),
@@ -77,6 +77,17 @@ pub fn failing_checks<'a>(status: &'a ServiceStatus) -> Vec<FailingCheck<'a>> {
         Some(FailingCheck { check, endpoints, cause })
     };
     status.spec.checks.iter().filter_map(failing).collect()
+}
+
+/// Returns a check that fails some probes of endpoints that are up, with its highest ratio.
+fn intermittent<'a>(status: &'a ServiceStatus, check: &'a Check) -> Option<FailingCheck<'a>> {
+    let failing = states_of(status, check).filter(|(endpoint, one)| {
+        combine::is_intermittent(&status.spec, (&one.check, one.failure_percent), endpoint.verdict)
+    });
+    let percent = failing.clone().map(|(_, one)| one.failure_percent).max()?;
+    let endpoints: Vec<_> = failing.map(|(endpoint, _)| &endpoint.endpoint).collect();
+    let bound = if endpoints.len() > 1 { "up to " } else { "" };
+    Some(FailingCheck { check, endpoints, cause: format!("{bound}{percent}% of recent probes") })
 }
 
 /// Returns the nodes about the combination of checks and the choice of observers.

@@ -94,7 +94,8 @@ impl Budget {
                             && view.answers.logic_version >= POOL_MOVES_ONLY;
                         self.count_service(view, service, at, left)?;
                     }
-                    if sequence > rules.settings {
+                    let is_exempt = view.settings.exempt_outages && *cause == Cause::Failed;
+                    if sequence > rules.settings && !is_exempt {
                         self.count_group(view, at)?;
                     }
                 }

@@ -2,8 +2,8 @@
 //!
 //! Source: the safety page, "from sample to verdict". The check has two halves. A verdict of up or
 //! down must follow from its recorded opinions, counted without the code of `quorum`. An automatic
-//! move must follow such a verdict: a departure from something down, a return to something up, and
-//! never a move to something down.
+//! move must follow such a verdict: a departure from something down or ejected, a return to something
+//! up, and never a move to something down.
 //!
 //! Opinions are not counted again if their rule may have changed since. That happens by a
 //! declaration, an agent that came or went, or a newer logic version. A heartbeat check has no
@@ -32,6 +32,8 @@ pub struct Evidence {
     verdicts: BTreeMap<(ServiceId, EndpointName), Option<Verdict>>,
     /// `true` if the records began with the first one, so that every verdict was seen.
     complete: Option<bool>,
+    /// Endpoints that are ejected.
+    ejected: BTreeSet<(ServiceId, EndpointName)>,
 }
 
 /// Last changes of the rules for verdicts in a history; the view shows only the last rules.
@@ -93,6 +95,12 @@ impl Evidence {
                     }
                     self.verdicts.insert((service.clone(), endpoint.clone()), Some(*to));
                 }
+                Event::EjectionChanged { endpoint, ejected: true, .. } => {
+                    self.ejected.insert((service.clone(), endpoint.clone()));
+                }
+                Event::EjectionChanged { endpoint, ejected: false, .. } => {
+                    self.ejected.remove(&(service.clone(), endpoint.clone()));
+                }
                 Event::ServiceApplied { .. } => {
                     let known = self.verdicts.iter_mut().filter(|((of, _), _)| of == service);
                     known.for_each(|(_, verdict)| *verdict = None);
@@ -119,6 +127,9 @@ impl Evidence {
         self.verdicts.retain(|(of, _), _| of != service);
         let status = view.services.get(service).into_iter();
         let known = status.flat_map(|status| &status.endpoints);
+        self.ejected.retain(|(of, _)| of != service);
+        let ejected = known.clone().filter(|one| one.ejected);
+        self.ejected.extend(ejected.map(|one| (service.clone(), one.endpoint.clone())));
         let known = known.map(|one| ((service.clone(), one.endpoint.clone()), Some(one.verdict)));
         self.verdicts.extend(known);
     }
@@ -147,8 +158,12 @@ impl Evidence {
         let completes_ipv6 = from.is_all_down_in(AddressFamily::Ipv6)
             && !to.is_all_down_in(AddressFamily::Ipv6)
             && any(to, Verdict::Up);
+        let leaves_ejected = from
+            .served
+            .iter()
+            .any(|one| self.ejected.contains(&(service.clone(), one.endpoint.clone())));
         match cause {
-            Cause::Failed if !any(from, Verdict::Down) && !completes_ipv6 => {
+            Cause::Failed if !any(from, Verdict::Down) && !leaves_ejected && !completes_ipv6 => {
                 return fail(format!("although nothing it served is down: {:?}", from.served));
             }
             // What an operator forces up is up by order: the order is the evidence.

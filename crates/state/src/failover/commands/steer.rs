@@ -86,7 +86,10 @@ impl State {
             return refused(format!("service {id} would move to pool {wanted}, not to {pool}"));
         }
         // These brakes may have begun since the last decision.
-        if let Some(until) = self.hidden_until(id).max(self.group_full_until()) {
+        let is_exempt =
+            self.data.settings.exempt_outages && self.service(id)?.failed_at().is_some();
+        let budget_wait = self.move_budget_wait(id).filter(|_| !is_exempt);
+        if let Some(until) = self.hidden_until(id).max(budget_wait) {
             let brakes = "a pause, the warm-up or the group's budget";
             return refused(format!("{brakes} holds service {id} until {until}"));
         }

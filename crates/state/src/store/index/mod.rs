@@ -25,6 +25,7 @@ mod services;
 mod store;
 #[cfg(test)]
 mod tests;
+mod tiers;
 mod triggers;
 mod windows;
 pub(crate) mod zone_records;
@@ -111,6 +112,8 @@ pub(crate) struct Index {
     pub(crate) regions: RegionIndex,
     /// Number of all endpoints and of the dead ones, likewise.
     pub(crate) census: Census,
+    /// Services by tier, and by the budget for which they wait.
+    pub(crate) tiers: tiers::TierIndex,
     /// What the services of each namespace use of its quota.
     pub(crate) usage: services::UsageByNamespace,
     /// Objectives by service and by deadline.

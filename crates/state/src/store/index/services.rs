@@ -10,6 +10,7 @@ use holdfast_types::name::DnsName;
 use holdfast_types::spec::Service;
 use holdfast_types::time::Timestamp;
 
+use super::tiers::QueuePlace;
 use super::{Index, reschedule};
 use crate::view::publish::zone_of;
 use crate::{ServiceState, Snapshot};
@@ -21,11 +22,12 @@ pub(super) type UsageByNamespace = BTreeMap<String, ServiceUsage>;
 pub(super) struct IndexedService {
     pub(super) spec: Arc<Service>,
     due: Option<Timestamp>,
+    place: QueuePlace,
 }
 
 impl IndexedService {
     pub(super) fn of(state: &ServiceState) -> Self {
-        Self { spec: state.spec.clone(), due: due(state) }
+        Self { spec: state.spec.clone(), due: due(state), place: QueuePlace::new(state) }
     }
 }
 
@@ -69,8 +71,9 @@ impl Index {
         let Some(IndexedService { spec, .. }) = before.or(after) else { return false };
         let due = |service: Option<&IndexedService>| service?.due;
         reschedule(&mut self.due, &spec.id, [due(before), due(after)]);
+        self.tiers.changed(before.map(|one| one.place), after.map(|one| one.place));
         let (before, after) = (before.map(|one| &one.spec), after.map(|one| &one.spec));
-        // All but what is due follows from the declaration.
+        // The rest follows from the declaration.
         if let (Some(before), Some(after)) = (before, after)
             && Arc::ptr_eq(before, after)
         {

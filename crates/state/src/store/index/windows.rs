@@ -19,6 +19,8 @@ pub(crate) struct WindowIndex {
     pub(crate) mutes: Coverage,
     /// Windows that change the answers of services.
     steering: BTreeMap<ResourceName, SteeringWindow>,
+    /// Matchers of the windows whose endpoints are expected to be down.
+    pub(crate) downtimes: BTreeMap<ResourceName, Matchers>,
     /// Next begin or end of each window.
     turns: BTreeSet<(Timestamp, ResourceName)>,
 }
@@ -70,6 +72,10 @@ impl WindowIndex {
         };
         let has = |effect: Effect| effects.contains(&effect);
         self.mutes.rule_changed(&key.name, covers.clone().filter(|_| has(Effect::Mute)), alerts);
+        match covers.clone().filter(|_| has(Effect::Mute) || has(Effect::Drain)) {
+            Some(covers) => self.downtimes.insert(key.name.clone(), covers),
+            None => self.downtimes.remove(&key.name),
+        };
         self.steering.remove(&key.name);
         let (drains, holds_failback) = (has(Effect::Drain), has(Effect::HoldFailback));
         if let Some(covers) = covers.filter(|_| drains || holds_failback) {

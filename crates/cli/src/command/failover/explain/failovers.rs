@@ -141,16 +141,25 @@ fn withdrawn<'a>(record: &pb::AuditRecord, earlier: &'a [pb::AuditRecord]) -> Ve
     left.find(|names| failures(names, earlier).is_some()).unwrap_or_default()
 }
 
-/// Those of the endpoints that were down, with their errors.
+/// Those of the endpoints that were down or ejected, with their errors.
 fn failures(endpoints: &[&str], earlier: &[pb::AuditRecord]) -> Option<String> {
     let failure = |name: &&str| {
-        let last = earlier.iter().rev().find_map(|record| match event(record)? {
-            Event::VerdictChanged(change) if change.endpoint == *name => Some(change),
-            _ => None,
+        let last = earlier.iter().rev().filter_map(event).find(|event| match event {
+            Event::VerdictChanged(change) => change.endpoint == *name,
+            Event::EjectionChanged(change) => change.endpoint == *name,
+            _ => false,
         });
-        let down = last.filter(|change| change.after() == pb::Verdict::Down)?;
-        let why = error(&down.evidence).map_or(String::new(), |error| format!(" ({error})"));
-        Some(format!("{name} failed check {}{why}", down.check))
+        match last? {
+            Event::VerdictChanged(down) if down.after() == pb::Verdict::Down => {
+                let why =
+                    error(&down.evidence).map_or(String::new(), |error| format!(" ({error})"));
+                Some(format!("{name} failed check {}{why}", down.check))
+            }
+            Event::EjectionChanged(change) if change.ejected => {
+                Some(holdfast_present::events::ejection(change))
+            }
+            _ => None,
+        }
     };
     let failures: Vec<String> = endpoints.iter().filter_map(failure).collect();
     (!failures.is_empty()).then(|| listed(&failures))

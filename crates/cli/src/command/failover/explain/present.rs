@@ -22,7 +22,7 @@ const ATTEMPTS: usize = 3;
 /// The rules and outcomes of reasons that belong in the summary, the most important first.
 ///
 /// An empty outcome matches any.
-const NOTED: [(&str, &str); 28] = [
+const NOTED: [(&str, &str); 29] = [
     ("offline_order", ""),
     ("authorization", "none"),
     ("authorization", "withdrawn"),
@@ -45,6 +45,7 @@ const NOTED: [(&str, &str); 28] = [
     ("host_name", "unresolved"),
     ("host_name", "stale"),
     ("reroute", ""),
+    ("ejection", ""),
     ("flapping", ""),
     ("capacity", "spill"),
     ("weight", ""),

@@ -1,0 +1,118 @@
+//! Partial failure: the failure ratio on which observers agree, and the ejections that follow.
+//!
+//! An ejected endpoint keeps the verdict up. Only the selection treats it as down, so leaving it
+//! passes the same gates as any failover.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::vec::Vec;
+
+use holdfast_failover::decision::Footing;
+use holdfast_failover::ejection::{self, Candidate};
+use holdfast_failover::observation::ObserverState;
+use holdfast_failover::quorum::Verdict;
+use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::spec::{AddressFamily, Service};
+use holdfast_types::time::Timestamp;
+
+use super::observers::Observers;
+use crate::log::event::Event;
+use crate::pipeline::ApplyContext;
+use crate::{CheckState, EndpointState, ServiceState};
+
+impl Observers<'_> {
+    /// Returns the highest failure ratio that a quorum sees, by the rule for a verdict of down.
+    pub(super) fn failure_percent(self, spec: &Service, check: &CheckState) -> u8 {
+        let has_quorum = |percent: &u8| {
+            let tally = self.tally_by(&spec.quorum, &|agent| {
+                let opinion = check.opinions.get(agent)?;
+                Some(match opinion.state {
+                    ObserverState::Up if opinion.failure_percent >= *percent => ObserverState::Down,
+                    state => state,
+                })
+            });
+            tally.result == Some(Verdict::Down)
+        };
+        let reported = check.opinions.values().map(|opinion| opinion.failure_percent);
+        reported.filter(|percent| *percent > 0).filter(has_quorum).max().unwrap_or(0)
+    }
+}
+
+impl EndpointState {
+    /// Returns the failure ratio that enough required checks reach to fail the endpoint.
+    fn failure_percent(&self, spec: &Service) -> u8 {
+        let percents = self.required_checks(spec).map(|(_, check)| match check.verdict {
+            Verdict::Down => 100,
+            Verdict::Up | Verdict::Unknown => check.failure_percent,
+        });
+        let mut percents: Vec<u8> = percents.filter(|percent| *percent > 0).collect();
+        percents.sort_unstable();
+        percents.into_iter().nth_back(spec.failures_needed().saturating_sub(1)).unwrap_or(0)
+    }
+
+    /// Returns `true` if the endpoint is down or ejected.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.verdict == Verdict::Down || self.ejected
+    }
+
+    /// Returns `true` if the endpoint is down, or fails some of its probes.
+    pub(crate) fn is_failing(&self) -> bool {
+        self.verdict == Verdict::Down || self.checks.values().any(|it| it.failure_percent > 0)
+    }
+}
+
+impl ServiceState {
+    /// Ejects and reinstates endpoints, and marks the ejected ones as down for the selection.
+    pub(super) fn apply_ejections(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        footings: &mut BTreeMap<EndpointName, Footing>,
+        pin: Option<&PoolName>,
+        at: Timestamp,
+    ) {
+        let chosen = self.choose_ejections(footings, pin);
+        for (name, endpoint) in &mut self.endpoints {
+            let Some(footing) = footings.get_mut(name) else { continue };
+            // An endpoint that fails many probes is down now and then, which ends no ejection.
+            let ejected =
+                chosen.contains(name) || endpoint.ejected && endpoint.verdict == Verdict::Down;
+            if ejected != endpoint.ejected {
+                endpoint.ejected = ejected;
+                endpoint.reinstated_at = (!ejected).then_some(at);
+                let failure_percent = endpoint.failure_percent(&self.spec);
+                let event =
+                    Event::EjectionChanged { endpoint: name.clone(), ejected, failure_percent };
+                work.emit_as_group(Some(&self.spec.id), event);
+            }
+            if ejected {
+                footing.judged = Verdict::Down;
+            } else if footing.up_since.is_some() {
+                footing.up_since = footing.up_since.max(endpoint.reinstated_at);
+            }
+        }
+    }
+
+    fn choose_ejections(
+        &self,
+        footings: &BTreeMap<EndpointName, Footing>,
+        pin: Option<&PoolName>,
+    ) -> BTreeSet<EndpointName> {
+        if !self.endpoints.values().any(|one| one.verdict == Verdict::Up && one.is_failing()) {
+            return BTreeSet::new();
+        }
+        let allowed =
+            self.spec.endpoints().filter(|(pool, _)| pin.is_none_or(|it| *it == pool.name));
+        let candidates = allowed.filter_map(|(pool, endpoint)| {
+            footings.get(&endpoint.name).filter(|it| it.can_serve() && it.forced.is_none())?;
+            let state = self.endpoints.get(&endpoint.name)?;
+            let failure_percent = state.failure_percent(&self.spec);
+            Some(Candidate {
+                pool,
+                name: &endpoint.name,
+                families: AddressFamily::ALL.map(|it| self.hosts.has(&endpoint.address, it)),
+                failure_percent,
+                is_ejected: state.ejected && failure_percent > 0,
+            })
+        });
+        ejection::ejected(&self.spec, &candidates.collect::<Vec<_>>())
+    }
+}

@@ -1,0 +1,56 @@
+//! Index of tiers: how many services each has, and how many of them wait for a budget.
+
+use alloc::collections::BTreeMap;
+
+use holdfast_failover::decision::BlockReason;
+
+use crate::ServiceState;
+
+/// The place of a service in the queue for a budget.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct QueuePlace {
+    tier: u8,
+    /// What keeps a failed endpoint in its answer, if anything does.
+    waits_for: Option<BlockReason>,
+}
+
+impl QueuePlace {
+    pub(super) fn new(service: &ServiceState) -> Self {
+        let blocked = service.blocked.as_ref().filter(|_| service.failed_at().is_some());
+        Self { tier: service.tier(), waits_for: blocked.map(|blocked| blocked.reason) }
+    }
+}
+
+/// Number of services at each place.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct TierIndex(BTreeMap<QueuePlace, usize>);
+
+impl TierIndex {
+    /// Records that a service comes, changes or goes.
+    pub(super) fn changed(&mut self, before: Option<QueuePlace>, after: Option<QueuePlace>) {
+        if before == after {
+            return;
+        }
+        if let Some(place) = after {
+            *self.0.entry(place).or_default() += 1;
+        }
+        if let Some(place) = before {
+            self.0.entry(place).and_modify(|count| *count -= 1);
+            self.0.retain(|_, count| *count > 0);
+        }
+    }
+
+    /// Returns the number of services in more important tiers.
+    pub(crate) fn above(&self, tier: u8) -> usize {
+        self.count(|place| place.tier < tier)
+    }
+
+    /// Returns the number of those that wait for a budget with a failed endpoint in their answer.
+    pub(crate) fn waiting_above(&self, tier: u8, budget: BlockReason) -> usize {
+        self.count(|place| place.tier < tier && place.waits_for == Some(budget))
+    }
+
+    fn count(&self, matches: impl Fn(&QueuePlace) -> bool) -> usize {
+        self.0.iter().filter(|(place, _)| matches(place)).map(|(_, count)| count).sum()
+    }
+}
