@@ -45,6 +45,9 @@ fn validate(config: &str, file: &std::path::Path) -> Result<(), String> {
 }
 
 fn main() -> ExitCode {
+    if let Some(commit) = option_env!("HOLDFAST_COMMIT") {
+        holdfast_host::build_info::set_commit(commit);
+    }
     let invocation = match holdfast_cli::parse() {
         Ok(invocation) => invocation,
         Err(exit) => return exit.into(),

@@ -17,4 +17,5 @@ mod reports;
 mod sandbox;
 mod support_bundle;
 mod teams;
+mod version;
 mod warnings;

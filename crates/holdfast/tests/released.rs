@@ -115,7 +115,7 @@ const ENDS: &[&str] = &[
 ];
 
 /// What the agent tells over HTTP, which must be well.
-fn page(sandbox: &Sandbox, path: &str) -> String {
+pub(crate) fn page(sandbox: &Sandbox, path: &str) -> String {
     let mut stream = TcpStream::connect(sandbox.http).expect("it listens");
     write!(stream, "GET {path} HTTP/1.0\r\n\r\n").expect("it reads");
     let mut answer = String::new();

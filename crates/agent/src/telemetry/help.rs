@@ -11,7 +11,7 @@ pub(super) fn describe() {
     holdfast_probe::describe_metrics();
     holdfast_consensus::describe_metrics();
     for (name, help) in [
-        ("holdfast_build_info", "1, with the version of the agent"),
+        ("holdfast_build_info", "1, with the version and commit of the agent"),
         ("holdfast_ready", "1 while a part of the agent is ready"),
         (crate::telemetry::region_status::INFO, "1, with the region whose group has this number"),
         ("holdfast_quorum_margin", "Voters that the group can lose; -1 without a quorum"),
@@ -71,7 +71,9 @@ pub(super) fn describe() {
     describe_counter!(UNSETTLED, "Decisions whose rules did not settle");
     describe_counter!(SERIES_DROPPED, "Series that scrapes lacked because of metrics.max_series");
     describe_histogram!(CONVERGED, "Time until all name servers or resolvers had a new answer");
-    metrics::gauge!("holdfast_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
+    let version = env!("CARGO_PKG_VERSION");
+    let commit = holdfast_host::build_info::commit();
+    metrics::gauge!("holdfast_build_info", "version" => version, "commit" => commit).set(1.0);
     // Prometheus notices an increase only after a first value.
     metrics::counter!(UNSETTLED).increment(0);
 }

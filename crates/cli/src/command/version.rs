@@ -8,7 +8,14 @@ use crate::session::{Outcome, Session};
 /// Prints the version.
 pub(crate) fn run(session: &Session) -> Outcome {
     let version = env!("CARGO_PKG_VERSION");
-    let data = json!({ "version": version, "api": "holdfast.v1", "os": std::env::consts::OS, "arch": std::env::consts::ARCH });
-    let page = Page::line(data, format!("holdfast {version} (api holdfast.v1)"));
+    let commit = holdfast_host::build_info::commit();
+    let data = json!({
+        "version": version,
+        "commit": commit,
+        "api": "holdfast.v1",
+        "os": std::env::consts::OS,
+        "arch": std::env::consts::ARCH,
+    });
+    let page = Page::line(data, format!("holdfast {version} (commit {commit}, api holdfast.v1)"));
     session.finish(&page)
 }
