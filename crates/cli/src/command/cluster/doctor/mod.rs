@@ -13,6 +13,7 @@ mod coverage;
 mod dns;
 mod evidence;
 mod expiry;
+mod guardrails;
 mod indicators;
 mod new_endpoints;
 mod offline;
@@ -156,6 +157,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(of_services(source, now.0).await);
     let off = safety::switches_off(&source.apart()).await.into_iter();
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
+    findings.extend(guardrails::judge(&mut source.apart(), &survey.cluster).await);
     findings.extend(plans::judge(&source.apart()).await);
     findings.extend(backups::judge(&source.apart()).await);
     findings.extend(retention::judge(&source.apart()).await);

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use holdfast_backup::AgeIdentity;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_types::ResourceName;
-use holdfast_types::logic_version::REUSABLE_TOKENS;
+use holdfast_types::logic_version::EXEMPT_OUTAGES;
 use holdfast_types::spec::Zone;
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, Subject};
@@ -28,10 +28,10 @@ use crate::session::{Outcome, Session};
 use crate::{clock, humanize};
 
 const CA_DAYS: u32 = 3650;
-/// Automatic failovers of all services within a minute.
+/// Automatic failovers of all services within a minute, apart from those that leave an outage.
 const MAX_MOVES: u32 = 50;
 const MAX_REMOVED_PERCENT: u32 = 50;
-/// Above two thirds, so that a cluster with two or three endpoints still removes the dead ones.
+/// Above two thirds, so that the loss of two sites out of three does not stop removals.
 const PANIC_PERCENT: u32 = 70;
 
 /// Runs `holdfast init`.
@@ -49,7 +49,7 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
         config.get("cluster").and_then(|keys| keys.get("id")?.as_str()).unwrap_or_default();
     unchanged("--cluster", args.cluster.as_ref(), cluster)?;
     let is_ready = |seen: &pb::GetClusterResponse| {
-        seen.quorum && (seen.logic_version >= REUSABLE_TOKENS || !files.is_unfinished())
+        seen.quorum && (seen.logic_version >= EXEMPT_OUTAGES || !files.is_unfinished())
     };
     let seen = super::start(&files, &host.api.to_string(), session, is_ready).await?;
     let client = super::client(&files, session)?;
@@ -126,6 +126,7 @@ async fn set_defaults(client: &Client) -> Result<(), Failure> {
         moves: Some(pb::settings_change::Moves::MaxMoves(MAX_MOVES)),
         max_removed: percent(MAX_REMOVED_PERCENT),
         panic: percent(PANIC_PERCENT),
+        exempt_outages: Some(true),
         ..Default::default()
     };
     let message = pb::ChangeSettingsRequest { request_id: request_id(), change: Some(change) };
