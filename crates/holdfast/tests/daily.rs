@@ -393,6 +393,49 @@ fn service_create_is_repeatable_and_never_overwrites() {
     prints(sandbox, twice, 64, &["cannot create service x"]);
 }
 
+#[test]
+fn service_create_shows_the_first_probe_of_each_endpoint() {
+    let sandbox = &Sandbox::prepared();
+    let file = sandbox.dir.path().join("a1.toml");
+    let config = std::fs::read_to_string(&file).expect("readable");
+    std::fs::write(file, config + "[probe]\nallow_loopback = true\n").expect("writable");
+    let _agent = sandbox.start();
+    apply(sandbox, ZONE);
+    let pools = format!("--pool eu={} --pool us={}", sandbox.http, crate::sandbox::free());
+    let expected = ["eu-1: PASS from a1", "us-1: FAIL from a1", "refused", "a TCP check passes"];
+    prints(sandbox, &format!("service create shop --dns shop.c.test {pools}"), 0, &expected);
+    let web = format!("service create web --dns web.c.test {pools} --check http:/missing --fast");
+    prints(sandbox, &web, 0, &["eu-1: FAIL from a1", "404", "with --fast"]);
+}
+
+#[test]
+fn service_create_accepts_a_service_that_it_created_before_an_upgrade() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = sandbox.start();
+    apply(sandbox, ZONE);
+    let check = "name: http, type: http, confirm: 300ms, watch_connection: true";
+    let legacy = SERVICE.replace("name: beat, type: heartbeat, ttl: TTL", check);
+    apply(sandbox, &legacy.replace("RULES", ""));
+    let create = format!(
+        "service create shop --dns shop.c.test --check http \
+         --pool eu={EU}:80 --pool us={US}:80 --pool ap={AP}:80"
+    );
+    prints(sandbox, &create, 0, &["unchanged", "earlier defaults"]);
+}
+
+#[test]
+fn doctor_warns_of_a_failover_limit_until_outages_are_exempt() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox, "");
+    let pools = format!("--pool eu={EU}:80 --pool us={US}:80");
+    ends(sandbox, &format!("service create web --dns web.c.test {pools}"), 0);
+    ends(sandbox, "settings set --max-moves 1", 0);
+    let remedy = "settings set --exempt-outages true";
+    prints(sandbox, "doctor --quick", 0, &["if eu fails, 2 services must fail over", remedy]);
+    ends(sandbox, remedy, 0);
+    prints(sandbox, "doctor --quick", 0, &["outages are exempt"]);
+}
+
 /// Edits a service with this editor. Returns the exit code and the messages.
 fn edit(sandbox: &Sandbox, service: &str, editor: &str) -> (Option<i32>, String) {
     let mut command = sandbox.command(&format!("edit service {service}"));

@@ -203,7 +203,7 @@ fn live_days(seed: u64, hours: u64) -> Result<(), String> {
     differs.map_or(Ok(()), |name| Err(format!("too far from its formula: {name}")))
 }
 
-/// Compares the default timing of a manifest with the one that `service create` writes.
+/// Compares the default timing of a manifest with the one that `service create --fast` writes.
 fn compare_timings(seed: u64, hours: u64) -> Result<(), String> {
     let count = |name: &str, confirm_ms: u64| {
         let ModelTotals { probes, opinions_down, verdicts_down, failovers, .. } =
@@ -214,9 +214,10 @@ fn compare_timings(seed: u64, hours: u64) -> Result<(), String> {
         );
         Ok::<_, String>(failovers)
     };
-    let (manifest, created) = (count("manifest defaults", 1000)?, count("service create", 300)?);
+    let manifest = count("manifest defaults", 1000)?;
+    let created = count("service create --fast", 300)?;
     match created > manifest {
-        true => Err("the timing of `service create` has more false failovers".into()),
+        true => Err("the timing of `service create --fast` has more false failovers".into()),
         false => Ok(()),
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Nothing is reported to anybody: it helps to understand a check, or to try one before it is applied.
 
-mod from_agent;
+pub(super) mod from_agent;
 mod probe_once;
 
 use std::path::PathBuf;

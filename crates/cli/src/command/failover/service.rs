@@ -2,6 +2,7 @@
 
 mod create;
 mod diagram;
+mod first_probe;
 mod impact;
 mod outage;
 mod owners;

@@ -71,7 +71,8 @@ fn too_old(status: Status) -> Status {
     }
 }
 
-fn report(result: pb::ProbeResult) -> Option<ProbeReport> {
+/// Decodes the result of a probe; `None` if this version cannot read it.
+pub(crate) fn report(result: pb::ProbeResult) -> Option<ProbeReport> {
     let finding = match result.finding? {
         Found::Passed(_) => Finding::Pass,
         Found::Failure(why) => {

@@ -4,10 +4,13 @@ use std::path::Path;
 use std::str::FromStr;
 use std::time::Duration;
 
+use holdfast_types::logic_version::FAILURE_RATIO;
 use holdfast_types::time::millis;
 use holdfast_types::{DnsName, PoolName, RegionName, ServiceId};
 use serde_json::Value;
 
+use super::first_probe;
+use crate::client::Client;
 use crate::command::failover::endpoint::AddressArg;
 use crate::command::monitoring::alert::label;
 use crate::command::resources::export::{self, Language};
@@ -16,12 +19,34 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::humanize::parse_duration;
 use crate::manifest::{self, Manifest};
-use crate::output::Format;
+use crate::output::{self, Format};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::existing;
+use crate::survey::cluster_of;
 
-/// The `confirm` gap of a new check. Three failures at this gap fit into a second, with the decision.
-const CONFIRM: Duration = Duration::from_millis(300);
+/// The `confirm` gap of a new check, unless its interval is shorter.
+const CONFIRM: Duration = Duration::from_secs(1);
+/// How long probes must fail before an endpoint is down. A restart of two seconds stays below it.
+const TOLERANCE: Duration = Duration::from_secs(3);
+/// The `confirm` gap of `--fast`. Three failures at this gap fit into a second, with the decision.
+const FAST_CONFIRM: Duration = Duration::from_millis(300);
+/// Share of failed probes at which a new service prefers another endpoint.
+const MAX_FAILURE_PERCENT: u8 = 40;
+
+const TCP_NOTE: &str = "note: a TCP check passes while the port accepts connections, even if the \
+    server hangs or returns errors; for a web server, use --check http:/PATH";
+const FAST_NOTE: &str = "note: with --fast, even a restart of under a second can move traffic \
+    for the hold-down of 5 minutes; drain an endpoint before you restart it";
+
+/// The variants of the manifest that one command line can have created.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Defaults {
+    Current,
+    /// For a cluster whose version is below [`FAILURE_RATIO`].
+    WithoutFailureRatio,
+    /// Those of 0.2.0: the timing of `--fast`, no `host` and no failure ratio.
+    Legacy,
+}
 
 /// Arguments of `service create`.
 #[derive(Debug, clap::Args)]
@@ -40,11 +65,15 @@ pub(crate) struct Args {
     /// Pool and its endpoints; repeatable, the preferred pool first. NAME@REGION also sets its region.
     #[arg(long = "pool", required = true, value_name = "NAME=ADDRESS:PORT[,...]")]
     pools: Vec<PoolArg>,
-    /// Health check: tcp, http[:PATH] or https[:PATH].
+    /// Health check: tcp, http[:PATH] or https[:PATH]. A TCP check misses a server that hangs or returns errors.
     #[arg(long, default_value = "tcp", value_name = "CHECK")]
     check: CheckArg,
+    /// Declare an endpoint down after 600ms of failures instead of 3s, and watch HTTP connections; a brief restart
+    /// then causes a failover.
+    #[arg(long)]
+    fast: bool,
     /// Keep an idle connection to detect a crash at once; it blocks a server that serves one connection at a time
-    /// [default: true for HTTP, false for TCP].
+    /// [default: true for HTTP with --fast, otherwise false].
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     watch_connection: Option<bool>,
     /// Time between probes [default: 10s].
@@ -95,6 +124,12 @@ struct CheckArg {
     path: Option<String>,
 }
 
+impl CheckArg {
+    fn is_tcp(&self) -> bool {
+        self.protocol == "tcp"
+    }
+}
+
 impl FromStr for CheckArg {
     type Err = &'static str;
 
@@ -117,28 +152,69 @@ impl FromStr for CheckArg {
 
 /// Creates the service. Errors: a different service of this name exists.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let (id, text) = (&args.service, args.manifest());
-    let document = parsed(id, &text)?;
+    let mut document = args.document(Defaults::Current)?;
     if args.dry_run {
         return match session.out.format {
             Format::Json => export::print(session, &document, Language::Json),
-            _ => session.out.raw(&text).map(|()| Exit::Success),
+            _ => session.out.raw(&args.manifest(Defaults::Current)).map(|()| Exit::Success),
         };
     }
     let mut client = session.client()?;
-    let stored = existing(super::get(&client, id, false).await)?.and_then(|it| it.service);
-    if stored.is_some() {
-        let (page, differs) = diff::compared(&mut client, std::slice::from_ref(&document)).await?;
-        if differs {
-            session.out.aside(&page);
-            let message = format!("cannot create service {id}: it exists with other settings");
-            return Err(Failure::error(message).next(format!("holdfast edit service {id}")));
-        }
+    let stored = existing(super::get(&client, &args.service, false).await)?;
+    let revision = stored.and_then(|answer| answer.service).map(|entry| entry.revision);
+    let owner = apply::client_for(&client, &document, &[]);
+    if revision.is_some() {
+        document = matching_document(args, &mut client, session).await?;
+    } else if cluster_of(&owner, false).await?.value.logic_version < FAILURE_RATIO {
+        document = args.document(Defaults::WithoutFailureRatio)?;
     }
-    // Revision 0 only creates, so a concurrent change is never overwritten.
-    let revision = stored.map_or(0, |entry| entry.revision);
     let client = args.note.on(client.apart()).await?;
-    apply::declare_if(&client, &document, Some(revision), &args.note, session).await
+    // Revision 0 only creates, so a concurrent change is never overwritten.
+    let condition = revision.or(Some(0));
+    let exit = apply::declare_if(&client, &document, condition, &args.note, session).await?;
+    if revision.is_none() && matches!(session.out.format, Format::Table | Format::Wide) {
+        Box::pin(report_check(args, &owner, &document)).await;
+    }
+    Ok(exit)
+}
+
+/// Returns the variant that equals the stored service, so that the command stays repeatable across upgrades.
+async fn matching_document(
+    args: &Args,
+    client: &mut Client,
+    session: &Session,
+) -> Result<Manifest, Failure> {
+    let mut differences = Vec::new();
+    for defaults in [Defaults::Current, Defaults::WithoutFailureRatio, Defaults::Legacy] {
+        let document = args.document(defaults)?;
+        let (page, differs) = diff::compared(client, std::slice::from_ref(&document)).await?;
+        if differs {
+            differences.push(page);
+            continue;
+        }
+        if let Some(page) = differences.first() {
+            output::note("note: the service keeps the earlier defaults that it was created with");
+            session.out.aside(page);
+        }
+        return Ok(document);
+    }
+    session.out.aside(&differences[0]);
+    let id = &args.service;
+    let message = format!("cannot create service {id}: it exists with other settings");
+    Err(Failure::error(message).next(format!("holdfast edit service {id}")))
+}
+
+/// Prints the limits of the new service's check, and its first results.
+async fn report_check(args: &Args, owner: &Client, document: &Manifest) {
+    if args.check.is_tcp() {
+        output::note(TCP_NOTE);
+    }
+    if args.fast {
+        output::note(FAST_NOTE);
+    }
+    if let Manifest::Service(service) = document {
+        first_probe::show(owner, service, &service.checks[0]).await;
+    }
 }
 
 fn parsed(id: &ServiceId, text: &str) -> Result<Manifest, Failure> {
@@ -156,13 +232,12 @@ fn parsed(id: &ServiceId, text: &str) -> Result<Manifest, Failure> {
 }
 
 impl Args {
+    fn document(&self, defaults: Defaults) -> Result<Manifest, Failure> {
+        parsed(&self.service, &self.manifest(defaults))
+    }
+
     /// The manifest in YAML, without the keys that keep their defaults.
-    fn manifest(&self) -> String {
-        let span = |key: &str, value: Option<Duration>| match value.map(millis) {
-            Some(ms) if ms.is_multiple_of(1000) => format!(", {key}: {}s", ms / 1000),
-            Some(ms) => format!(", {key}: {ms}ms"),
-            None => String::new(),
-        };
+    fn manifest(&self, defaults: Defaults) -> String {
         let mut lines = vec!["apiVersion: holdfast/v1".to_owned(), "kind: Service".to_owned()];
         let name = quoted(self.service.name());
         let labels = self.labels.iter().map(|(key, it)| format!("{}: {}", quoted(key), quoted(it)));
@@ -176,7 +251,8 @@ impl Args {
         });
         let name = self.dns.iter().map(|name| format!("name: {}", quoted(name.as_str())));
         let dns: Vec<String> = name.chain(self.external.then(|| "external: true".into())).collect();
-        let (dns, ttl) = (dns.join(", "), span("ttl", self.ttl));
+        let dns = dns.join(", ");
+        let ttl = self.ttl.map(|ttl| format!(", ttl: {}", span(ttl))).unwrap_or_default();
         lines.push(format!("spec:\n  dns: {{ {dns}{ttl} }}\n  pools:"));
         for PoolArg { name, region, addresses } in &self.pools {
             lines.push(format!("    - name: {}", quoted(name.as_str())));
@@ -187,18 +263,45 @@ impl Args {
                 format!("        - {{ name: {name}, address: {address} }}")
             }));
         }
+        lines.push(format!("  checks:\n    - {{ {} }}", self.check_keys(defaults).join(", ")));
+        if defaults == Defaults::Current {
+            lines.push(format!("  failover: {{ max_failure_percent: {MAX_FAILURE_PERCENT} }}"));
+        }
+        lines.join("\n") + "\n"
+    }
+
+    fn check_keys(&self, defaults: Defaults) -> Vec<String> {
         let CheckArg { protocol, path } = &self.check;
-        let path = path.as_ref().map(|path| format!(", path: {}", quoted(path)));
-        let (path, interval) = (path.unwrap_or_default(), span("interval", self.interval));
-        // The default gap is a tenth of the interval, which may be shorter.
-        let is_slow = self.interval.is_none_or(|interval| interval / 10 > CONFIRM);
-        let confirm = span("confirm", is_slow.then_some(CONFIRM));
+        let mut keys = vec![format!("name: {protocol}"), format!("type: {protocol}")];
+        keys.extend(path.iter().map(|path| format!("path: {}", quoted(path))));
+        if !self.check.is_tcp() && defaults != Defaults::Legacy {
+            let host = self.dns.iter().map(|name| name.as_str().trim_end_matches('.'));
+            keys.extend(host.map(|host| format!("host: {}", quoted(host))));
+        }
+        keys.extend(self.interval.map(|interval| format!("interval: {}", span(interval))));
+        let is_fast = self.fast || defaults == Defaults::Legacy;
+        if !is_fast {
+            let confirm = self.interval.map_or(CONFIRM, |interval| interval.min(CONFIRM));
+            let gaps = millis(TOLERANCE).div_ceil(millis(confirm).max(1));
+            keys.push(format!("confirm: {}", span(confirm)));
+            keys.push(format!("fall: {}", gaps + 1));
+        } else if self.interval.is_none_or(|interval| interval / 10 > FAST_CONFIRM) {
+            // The default gap is a tenth of the interval, which may be shorter.
+            keys.push(format!("confirm: {}", span(FAST_CONFIRM)));
+        }
         // Only HTTP lets a server decline an idle connection.
-        let watches = self.watch_connection.unwrap_or(protocol != "tcp");
-        let watch = if watches { ", watch_connection: true" } else { "" };
-        let keys = format!("name: {protocol}, type: {protocol}{path}{interval}{confirm}{watch}");
-        lines.push(format!("  checks:\n    - {{ {keys} }}\n"));
-        lines.join("\n")
+        if self.watch_connection.unwrap_or(is_fast && !self.check.is_tcp()) {
+            keys.push("watch_connection: true".to_owned());
+        }
+        keys
+    }
+}
+
+/// A duration as manifests write it.
+fn span(duration: Duration) -> String {
+    match millis(duration) {
+        ms if ms.is_multiple_of(1000) => format!("{}s", ms / 1000),
+        ms => format!("{ms}ms"),
     }
 }
 
@@ -210,6 +313,7 @@ fn quoted(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
+    use holdfast_types::spec::{Check, CheckKind};
 
     use super::*;
 
@@ -223,7 +327,7 @@ mod tests {
     fn a_pool_has_a_region_only_if_one_is_given() {
         let line = "create shop --dns shop.test --pool main@eu=192.0.2.1:80 --pool us=192.0.2.2:80";
         let Line { args } = Line::parse_from(line.split_whitespace());
-        let pools = manifest::sample::service(&args.manifest()).pools;
+        let pools = manifest::sample::service(&args.manifest(Defaults::Current)).pools;
         assert_eq!(pools[0].name.as_str(), "main");
         assert_eq!(pools[0].region.as_ref().map(RegionName::as_str), Some("eu"));
         assert_eq!(pools[1].region, None);
@@ -232,8 +336,63 @@ mod tests {
         }
     }
 
+    fn manifest_with(options: &str, defaults: Defaults) -> String {
+        let line = format!("create shop --pool eu=192.0.2.1:80 {options}");
+        Line::parse_from(line.split_whitespace()).args.manifest(defaults)
+    }
+
+    fn check_with(options: &str) -> Check {
+        manifest::sample::service(&manifest_with(options, Defaults::Current)).checks.remove(0)
+    }
+
     #[test]
-    fn new_checks_confirm_quickly_and_tcp_holds_a_connection_only_on_request() {
+    fn a_web_check_asks_for_the_service_name_and_holds_no_connection() {
+        for (options, host) in [
+            ("--dns shop.test --check http", Some("shop.test")),
+            ("--dns shop.test. --external --check https", Some("shop.test")),
+            ("--external --check http", None),
+        ] {
+            let check = check_with(options);
+            let timing = [check.interval, check.timeout, check.confirm];
+            assert_eq!((timing, check.fall), ([10, 4, 1].map(Duration::from_secs), 4));
+            let CheckKind::Http(http) = check.kind else { panic!("{check:?}") };
+            assert_eq!(http.host.as_deref(), host);
+            assert!(!http.watch_connection && !http.reuse_connection, "{options}");
+        }
+    }
+
+    #[test]
+    fn probes_must_fail_for_three_seconds_at_any_interval() {
+        for interval in ["100ms", "700ms", "1s", "2s", "1m"] {
+            let check = check_with(&format!("--external --watch-connection --interval {interval}"));
+            let failing = check.confirm * u32::from(check.fall - 1);
+            assert_eq!(failing.as_secs(), 3, "{interval}");
+        }
+    }
+
+    #[test]
+    fn an_interval_out_of_range_is_named_as_the_mistake() {
+        for interval in ["0s", "10ms"] {
+            let options = format!("--external --interval {interval}");
+            let text = manifest_with(&options, Defaults::Current);
+            let failure = parsed(&"shop".parse().expect("a name"), &text).expect_err("too short");
+            assert!(failure.message().contains("interval"), "{failure}");
+        }
+    }
+
+    #[test]
+    fn an_older_cluster_gets_a_service_that_it_can_store() {
+        let version = |defaults| {
+            let text = manifest_with("--dns shop.test --check http", defaults);
+            let service = manifest::sample::service(&text);
+            holdfast_types::stored::encode(&service, FAILURE_RATIO).version
+        };
+        assert_eq!(version(Defaults::Current), FAILURE_RATIO);
+        assert!(version(Defaults::WithoutFailureRatio) < FAILURE_RATIO);
+    }
+
+    #[test]
+    fn fast_has_the_timing_of_the_previous_release() {
         for (options, want) in [
             ("", "type: tcp, confirm: 300ms }"),
             ("--watch-connection", "type: tcp, confirm: 300ms, watch_connection: true }"),
@@ -241,10 +400,9 @@ mod tests {
             ("--check https", "type: https, confirm: 300ms, watch_connection: true }"),
             ("--check http --interval 1s", "type: http, interval: 1s, watch_connection: true }"),
         ] {
-            let line = format!("create shop --dns shop.test --pool eu=192.0.2.1:80 {options}");
-            let Line { args } = Line::parse_from(line.split_whitespace());
-            let text = args.manifest();
-            assert!(text.contains(want) && parsed(&args.service, &text).is_ok(), "{text}");
+            let fast = manifest_with(&format!("--external --fast {options}"), Defaults::Current);
+            let legacy = manifest_with(&format!("--dns shop.test {options}"), Defaults::Legacy);
+            assert!(fast.contains(want) && legacy.trim_end().ends_with(want), "{fast}{legacy}");
         }
     }
 }
