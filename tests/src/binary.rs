@@ -54,7 +54,9 @@ fn target() -> PathBuf {
 /// The release with logic version 1.
 pub const FIRST_RELEASE: &str = "3d42453";
 /// The release with logic version 17.
-pub const LATEST_RELEASE: &str = "7adf2b14";
+pub const SECOND_RELEASE: &str = "7adf2b14";
+/// The release with logic version 18.
+pub const LATEST_RELEASE: &str = "9d7a6a0d";
 
 /// The binary of a release, which is unpacked or built if it is absent. Errors: it cannot be.
 pub fn released(commit: &str) -> Result<PathBuf> {

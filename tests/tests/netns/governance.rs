@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 
 use anyhow::{Context as _, Result, ensure};
-use holdfast_tests::binary::{LATEST_RELEASE, released};
+use holdfast_tests::binary::{SECOND_RELEASE, released};
 use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::ear::{Ear, Heard};
 use holdfast_tests::guide::{Guide, Reader};
@@ -176,7 +176,7 @@ fn a_failover_in_a_region_group_waits_for_a_second_person_unless_it_is_an_emerge
 
         let file = scene.dir().join("lower.yaml");
         std::fs::write(&file, shop.replace("tier: 0", "tier: 3"))?;
-        let older = scene.cluster.cli_of(&released(LATEST_RELEASE)?);
+        let older = scene.cluster.cli_of(&released(SECOND_RELEASE)?);
         let refused = older.run(&["apply", "-f", &file.to_string_lossy()])?;
         ensure!(refused.code == 3, "{refused:?}");
         let held = has(refused.stderr, &["APPROVAL_REQUIRED", "holdfast approval approve"])?;

@@ -304,7 +304,7 @@ fn what_releases_stored_opens_whole() -> Result<()> {
             names.push(name);
         }
     }
-    let wanted = ["3d42453", "3d42453-snapshot", "7adf2b14"].map(str::to_owned);
+    let wanted = ["3d42453", "3d42453-snapshot", "7adf2b14", "9d7a6a0d"].map(str::to_owned);
     ensure!(wanted.iter().all(|one| names.contains(one)), "a release is missing: {names:?}");
     Ok(())
 }

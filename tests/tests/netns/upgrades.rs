@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Result, anyhow, bail, ensure};
-use holdfast_tests::binary::{FIRST_RELEASE, LATEST_RELEASE, released};
+use holdfast_tests::binary::{FIRST_RELEASE, LATEST_RELEASE, SECOND_RELEASE, released};
 use holdfast_tests::cluster::{Build, Cluster, LIMIT};
 use holdfast_tests::epilogue::records;
 use holdfast_tests::process::check_no_complaint;
@@ -250,10 +250,13 @@ fn agents_are_replaced_by_a_newer_release_one_by_one_and_one_goes_back() -> Resu
 }
 
 #[test]
-fn both_releases_and_this_build_fail_over_in_one_cluster_whichever_leads() -> Result<()> {
+fn all_releases_and_this_build_fail_over_in_one_cluster_whichever_leads() -> Result<()> {
+    let second = released(SECOND_RELEASE)?;
     let latest = released(LATEST_RELEASE)?;
     under_way(FIRST_RELEASE, |scene, clients, [_, new]| {
         replace(scene, clients, 0, new)?;
+        replace(scene, clients, 1, &second)?;
+        decides(scene, clients, 1)?;
         replace(scene, clients, 1, &latest)?;
         (0..3).try_for_each(|leader| decides(scene, clients, leader))
     })
@@ -261,7 +264,16 @@ fn both_releases_and_this_build_fail_over_in_one_cluster_whichever_leads() -> Re
 
 #[test]
 fn the_latest_release_and_this_build_exchange_snapshots_and_leadership() -> Result<()> {
-    under_way(LATEST_RELEASE, |scene, clients, [old, new]| {
+    exchange_snapshots_and_leadership(LATEST_RELEASE)
+}
+
+#[test]
+fn the_second_release_and_this_build_exchange_snapshots_and_leadership() -> Result<()> {
+    exchange_snapshots_and_leadership(SECOND_RELEASE)
+}
+
+fn exchange_snapshots_and_leadership(release: &str) -> Result<()> {
+    under_way(release, |scene, clients, [old, new]| {
         restart(scene, clients, 2, End::LeftBehind, new)?;
         decides(scene, clients, 2)?;
         replace(scene, clients, 0, new)?;
