@@ -17,6 +17,8 @@
 //! - It has at most one more than the run of failures lacks. That one costs no time, and makes up for
 //!   the shorter wait: observers that decide at once would otherwise err together more often.
 //! - A probe joins only if it has a quarter of the timeout, and half more than answers usually take.
+//! - Once a probe of a slow endpoint has failed, probes join as they do at a fast one. They still
+//!   get that much time, so they may outlast the first probe.
 //! - Nothing joins a probe with side effects, such as a transaction.
 //!
 //! The agent and the model both run their probes by these rules. Times count from the start of the
@@ -43,12 +45,21 @@ pub struct RoundPlan {
     gap: Duration,
     /// Most probes of the round.
     probes: u32,
+    /// Shortest time limit of a probe that joins.
+    least_limit: Duration,
 }
 
 impl RoundPlan {
     /// Plans one probe that nothing joins.
     pub fn alone(timeout: Duration) -> Self {
-        Self { timeout, overdue: None, hints: false, gap: timeout, probes: 1 }
+        Self {
+            timeout,
+            overdue: None,
+            hints: false,
+            gap: timeout,
+            probes: 1,
+            least_limit: Duration::ZERO,
+        }
     }
 
     /// Plans a round for a run that lacks so many failures. Answers are overdue after `usual`.
@@ -58,6 +69,23 @@ impl RoundPlan {
         let fitting = u32::try_from(self.timeout.as_nanos() / gap.as_nanos()).unwrap_or(1);
         let overdue = (usual < self.timeout).then_some(usual);
         Self { overdue, gap, probes: fitting.min(u32::from(lacking) + 1).max(1), ..self }
+    }
+
+    /// Plans the round after a failure. Probes join as if answers took `soonest`, but have the time for `usual`.
+    pub(crate) fn joined_after_failure(
+        self,
+        soonest: Duration,
+        usual: Duration,
+        confirm: Duration,
+        lacking: u16,
+    ) -> Self {
+        let plan = self.joined(soonest, confirm, lacking);
+        let least_limit = usual.saturating_add(usual / 2).min(self.timeout);
+        if least_limit <= plan.gap {
+            return plan;
+        }
+        // A probe beyond those that the run lacks would prolong this round.
+        Self { least_limit, probes: plan.probes.min(lacking.max(1).into()), ..plan }
     }
 
     /// Returns the same plan, with a hint or without one.
@@ -72,26 +100,33 @@ pub struct ProbeRound<T> {
     plan: RoundPlan,
     /// The probes that have begun, each with its result once it has ended.
     results: Vec<Option<(Sample, T)>>,
+    /// The number of probes that were left out.
+    skipped: u32,
 }
 
 impl<T> ProbeRound<T> {
     /// Creates a round whose first probe, at place 0, has begun.
     pub fn new(plan: RoundPlan) -> Self {
-        Self { plan, results: vec![None] }
+        Self { plan, results: vec![None], skipped: 0 }
     }
 
     /// Returns when the next probe joins; `None` if no other does.
     pub fn joins_at(&self) -> Option<Duration> {
-        let begun = u32::try_from(self.results.len()).ok()?;
+        let begun = u32::try_from(self.results.len()).ok()? + self.skipped;
         let is_open = self.results.first().is_some_and(Option::is_none);
         (is_open && begun < self.plan.probes).then(|| self.plan.gap * begun)
     }
 
     /// Lets the next probe join, and returns its place and its time limit.
     pub fn join(&mut self) -> Option<(usize, Duration)> {
-        let limit = self.plan.timeout - self.joins_at()?;
+        let limit = (self.plan.timeout - self.joins_at()?).max(self.plan.least_limit);
         self.results.push(None);
         Some((self.results.len() - 1, limit))
+    }
+
+    /// Leaves out the next probe. The later ones keep their times.
+    pub fn skip(&mut self) {
+        self.skipped += 1;
     }
 
     /// Takes the result of the probe at a place.

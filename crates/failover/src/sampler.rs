@@ -326,8 +326,14 @@ impl Sampler {
             Run::Passes(_) => 0,
         };
         let lacking = if may_overlap { fall.saturating_sub(failures) } else { 0 };
-        let joined = alone.joined(usual, confirm, lacking);
-        joined.hinting(failures == 0 && !self.is_bursting())
+        let soonest = RoundTrip::soonest(timeout);
+        // One prompt answer ends a slow spell, which the estimate would remember for minutes.
+        let has_recovered = self.state == ObserverState::Up && self.latest[0].get() <= soonest / 2;
+        let usual = if has_recovered { soonest } else { usual };
+        if failures > 0 {
+            return alone.joined_after_failure(soonest, usual, confirm, lacking);
+        }
+        alone.joined(usual, confirm, lacking).hinting(!self.is_bursting())
     }
 
     /// Changes the role of an endpoint that is up after `rise` passes that contradict it.
@@ -501,6 +507,11 @@ impl RoundTrip {
     fn usual(&self, timeout: Duration) -> Option<Duration> {
         let (smooth, deviation) = self.estimate?;
         let measured = Duration::from_micros(smooth.saturating_add(deviation.saturating_mul(4)));
-        Some(measured.max((timeout / 4).clamp(Self::SOONEST.0, Self::SOONEST.1)).max(timeout / 8))
+        Some(measured.max(Self::soonest(timeout)))
+    }
+
+    /// Returns the time before which no answer is overdue.
+    fn soonest(timeout: Duration) -> Duration {
+        (timeout / 4).clamp(Self::SOONEST.0, Self::SOONEST.1).max(timeout / 8)
     }
 }

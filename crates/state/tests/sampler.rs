@@ -265,6 +265,20 @@ fn as_many_probes_join_as_the_run_lacks_if_they_have_time() {
 }
 
 #[test]
+fn probes_of_a_slow_endpoint_overlap_after_a_failure_or_a_prompt_answer() {
+    let slow = answering(&Check { confirm: ms(100), ..check(1, 4) }, 1500);
+    assert_eq!(joining(&slow), []);
+
+    let mut failing = slow.clone();
+    failing.record(&fail(FailureKind::Timeout), Timestamp(0));
+    assert_eq!(joining(&failing), [(500, 2000), (1000, 2000)], "each has time to pass");
+
+    let mut recovered = slow;
+    recovered.record(&pass(10), Timestamp(0));
+    assert_eq!(joining(&recovered), [(500, 1500), (1000, 1000), (1500, 500)]);
+}
+
+#[test]
 fn an_overdue_probe_asks_the_others_unless_they_have_been_asked() {
     let calm = answering(&check(2, 3), 10);
     let (mut asked, mut failing) = (calm.clone(), calm.clone());
