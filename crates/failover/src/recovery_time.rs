@@ -13,7 +13,12 @@
 //! so detection is mostly faster than its limit. A service is as slow as its slowest check, because
 //! a failure may show in that one only.
 //!
+//! Replicated decisions use these formulas, so they cannot change without a new logic version.
+//! [`SiteOutage`] adds what happens when many endpoints fail together.
+//!
 //! Nothing is measured here; the events hold the real duration of a failover.
+
+mod outage;
 
 use core::fmt;
 use core::time::Duration;
@@ -21,6 +26,7 @@ use core::time::Duration;
 use holdfast_types::id::CheckName;
 use holdfast_types::spec::{Check, CheckKind, Service};
 
+pub use self::outage::{ProbeDelay, ProbeLimit, SiteOutage};
 use crate::ttl::calm_ttl;
 use crate::writer_lease::over_after;
 
@@ -145,6 +151,8 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
 pub struct Shortfall {
     rto: Duration,
     recovery: Recovery,
+    /// The limit that delays detection, if any.
+    limit: Option<ProbeLimit>,
 }
 
 impl Shortfall {
@@ -162,6 +170,9 @@ impl fmt::Display for Shortfall {
             write!(f, "{plus}{} {:?}", part.label(), term.worst)?;
         }
         let (total, remedy) = (self.recovery.total().worst, self.recovery.remedy());
+        if let Some(limit) = self.limit {
+            return write!(f, " = {total:?} if all endpoints hang at once; raise {limit}");
+        }
         write!(f, " = {total:?} at the worst; it needs {remedy}, or a longer rto")
     }
 }
@@ -170,7 +181,7 @@ impl fmt::Display for Shortfall {
 pub fn shortfall(service: &Service, floor: Duration, group: GroupTimes) -> Option<Shortfall> {
     let rto = service.context.objectives.rto?;
     let recovery = predict(service, calm_ttl(&service.dns, floor), group);
-    (recovery.total().worst > rto).then_some(Shortfall { rto, recovery })
+    (recovery.total().worst > rto).then_some(Shortfall { rto, recovery, limit: None })
 }
 
 /// Returns the time until an observer calls a dead endpoint down.
