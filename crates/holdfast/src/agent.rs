@@ -66,7 +66,7 @@ async fn serve(file: &Path, variables: &Variables, replace: bool) -> Outcome {
 }
 
 /// The limit of open files that an agent asks for, as its systemd unit does.
-const OPEN_FILES: u64 = 65_536;
+const OPEN_FILES: u64 = 524_288;
 
 /// An agent that is told to stop ends within this time, whatever its disk does.
 const LONGEST_STOP: Duration = Duration::from_secs(20);

@@ -1,32 +1,35 @@
-//! Runs one round of probes (`core::round`) of a target that is due.
+//! Runs one round of probes ([`ProbeRound`]) of a target that is due.
 //!
-//! The first probe waits at the gates for as long as its slot has patience. A probe that joins it needs
-//! places of its own and does not wait for them. So where the gates are full, probes follow one
-//! another.
+//! The first probe is paced, and waits if a limit is full. An overlapping probe never waits: it is
+//! left out unless every limit has slots to spare.
 
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use holdfast_failover::probe_round::{ProbeRound, RoundPlan};
+use holdfast_failover::recovery_time::ProbeLimit;
 use holdfast_failover::sample::{Abstention, AbstentionKind, Finding, Sample};
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Place, Rank, Tenant};
+use crate::admission::{Limits, Scope, Tenant};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits};
+use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
 use crate::metrics::Meters;
+use crate::pacer::{Pacing, during};
 use crate::probe_queue::SlotId;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
 use crate::sentinels::Sentinels;
 
 const OVERLOADED: &str = "this host is overloaded: the probe could not start in time";
-const HOST_FULL: &str = "the probe could not start in time: other probes fill probe.per_host";
-const AGENT_FULL: &str = "the probe could not start in time: other probes fill probe.max_concurrency, or their share of open files";
 
 /// What was known when a probe began.
 #[derive(Debug, Clone, Copy)]
@@ -47,8 +50,10 @@ pub(crate) struct Done {
     pub(crate) last_start: Instant,
     /// True if its first probe was overdue. Then all observers have been asked to look.
     pub(crate) was_overdue: bool,
-    /// The reason, if a gate had no place for it.
-    pub(crate) turned_away: Option<&'static str>,
+    /// True if a later probe passed before the first one did.
+    pub(crate) was_overtaken: bool,
+    /// The limit at which its first probe waited for more than a timeout.
+    pub(crate) delayed_by: Option<ProbeLimit>,
     /// The pass that a drill's fault replaced in `samples`.
     replaced: Option<Box<(Sample, Start)>>,
 }
@@ -65,7 +70,10 @@ pub(crate) struct AttemptContext {
     pub(crate) prober: Arc<dyn Prober>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) sentinels: Arc<dyn Sentinels>,
-    pub(crate) global: ConcurrencyLimit,
+    pub(crate) agent: Scope,
+    pub(crate) sockets: Arc<ConcurrencyLimit>,
+    /// Takes the rounds that still wait when their target's result expires, each at most once.
+    pub(crate) expired: mpsc::UnboundedSender<(SlotId, ProbeLimit)>,
     pub(crate) meters: Meters,
     /// Takes the targets that all observers should look at.
     pub(crate) overdue: ConfirmHandle,
@@ -77,75 +85,79 @@ pub(crate) struct Attempt {
     pub(crate) spec: Arc<ProbeSpec>,
     pub(crate) plan: RoundPlan,
     pub(crate) due: Instant,
-    pub(crate) patience: Duration,
+    /// When the target's result is too old, if the round still waits.
+    pub(crate) expires: Instant,
+    pub(crate) pacing: Pacing,
     pub(crate) tenant: Tenant,
     pub(crate) lane: Lane,
-    pub(crate) rank: Rank,
-    pub(crate) host: Arc<ConcurrencyLimit>,
+    pub(crate) host: Arc<Scope>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
     pub(crate) means: Arc<AttemptContext>,
     pub(crate) fault: Option<Box<RoundFault>>,
 }
 
-/// A per-host permit and an agent-wide permit.
-type ProbePermits<'a> = (Place<'a>, Place<'a>);
-
 impl Attempt {
     pub(crate) async fn run(self) -> Done {
-        let latest = self.due + self.patience;
-        let places = self.places(latest).await;
+        if self.due.elapsed() > self.spec.check.interval / 2 {
+            let sample = abstained(AbstentionKind::Late, OVERLOADED);
+            self.means.meters.started(self.due.elapsed());
+            self.means.meters.finished(self.spec.check.kind.label(), &sample);
+            return self.done(vec![(sample, self.start())], Instant::now());
+        }
+        let at_host = self.host.turn(self.pacing, self.due).await;
+        let at_agent = self.means.agent.turn(self.pacing, self.due).await;
+        let round = pin!(self.run_within_limits());
+        let round = pin!(during(at_agent, round));
+        during(at_host, round).await
+    }
+
+    async fn run_within_limits(&self) -> Done {
+        let sockets = sockets_per_probe(self.spec.endpoint.probed().0);
+        let scopes = [&*self.host, &self.means.agent];
+        let limits = Limits::new(scopes, self.tenant, &self.means.sockets, sockets);
+        let (permits, full) = match limits.try_acquire(self.lane) {
+            Ok(permits) => (permits, None),
+            Err(full) => (Box::pin(self.wait_for_slots(&limits, full)).await, Some(full)),
+        };
         let start = self.start();
-        self.means.meters.started(start.at - self.due);
-        let why = match places {
-            Ok(places) => return self.round(start, places).await,
-            Err(why) => why,
-        };
-        let sample = abstained(AbstentionKind::Late, why);
-        self.means.meters.finished(self.spec.check.kind.label(), &sample);
-        let samples = vec![(sample, start)];
-        let turned_away = Some(why).filter(|why| *why != OVERLOADED);
-        let (id, last_start) = (self.id, start.at);
-        Done { id, samples, last_start, was_overdue: false, turned_away, replaced: None }
+        if full.is_some() && self.is_removed() {
+            return self.done(Vec::new(), start.at);
+        }
+        let lateness = start.at - self.due;
+        self.means.meters.started(lateness);
+        let delayed_by = full.filter(|_| lateness > self.plan.timeout);
+        Done { delayed_by, ..self.round(start, permits, &limits).await }
     }
 
-    /// Waits at both gates. Errors: what took until after `latest`.
-    async fn places(&self, latest: Instant) -> Result<ProbePermits<'_>, &'static str> {
-        if Instant::now() > latest {
-            return Err(OVERLOADED);
+    /// Keeps its position in the queue however long it takes, so every target gets its turn.
+    async fn wait_for_slots<'a>(&self, limits: &'a Limits<'_>, full: ProbeLimit) -> Permits<'a> {
+        let mut acquired = pin!(limits.acquire(self.lane));
+        if let Ok(permits) = timeout_at(self.expires, &mut acquired).await {
+            return permits;
         }
-        if let Some(places) = self.try_places(self.lane) {
-            return Ok(places);
-        }
-        let (mut why, tenant) = (HOST_FULL, self.tenant);
-        let gates = async {
-            let host = self.host.enter(tenant, self.lane, self.rank).await;
-            if let Some(global) = self.means.global.try_enter(tenant, self.lane) {
-                return (host, global);
-            }
-            why = AGENT_FULL;
-            (host, self.means.global.enter(tenant, self.lane, self.rank).await)
-        };
-        let places = timeout_at(latest, gates).await;
-        places.ok().filter(|_| Instant::now() <= latest).ok_or(why)
+        // This fails only while the scheduler stops.
+        let _ = self.means.expired.send((self.id, full));
+        acquired.await
     }
 
-    async fn round(&self, first: Start, places: ProbePermits<'_>) -> Done {
-        let (mut round, mut open) = (ProbeRound::new(self.plan), Vec::new());
-        open.push(Box::pin(self.probe((0, self.plan.timeout), first, places)));
-        let (mut last_start, mut was_overdue, mut has_room) = (first.at, false, true);
+    async fn round<'a>(&self, first: Start, permits: Permits<'a>, limits: &'a Limits<'_>) -> Done {
+        let mut round = ProbeRound::new(self.plan);
+        let mut open = vec![Box::pin(self.probe((0, self.plan.timeout), first, permits))];
+        let mut last_start = first.at;
+        let mut was_overdue = false;
         loop {
             let overdue = self.plan.overdue.filter(|_| !was_overdue).map(|after| first.at + after);
-            let joins = round.joins_at().filter(|_| was_overdue && has_room);
+            let joins = round.joins_at().filter(|_| was_overdue);
             // A probe that began late puts the next one off.
             let soonest = last_start + self.spec.check.confirm;
             let joins = joins.map(|after| soonest.max(first.at + after));
             tokio::select! {
                 biased;
                 (place, sample, start) = next_of(&mut open) => {
+                    let was_overtaken = place > 0 && sample.finding == Finding::Pass;
                     if let Some(samples) = round.end(place, sample, start) {
-                        let replaced = self.fault.as_deref().and_then(RoundFault::replaced);
-                        return Done { id: self.id, samples, last_start, was_overdue, turned_away: None, replaced };
+                        return Done { was_overdue, was_overtaken, ..self.done(samples, last_start) };
                     }
                 }
                 () = fairly_at(overdue) => {
@@ -156,27 +168,35 @@ impl Attempt {
                     }
                 }
                 () = at(joins) => {
-                    let joined = self.free_places().and_then(|free| round.join().zip(Some(free)));
-                    has_room = joined.is_some();
-                    if let Some((which, places)) = joined {
+                    let Some(permits) = limits.try_acquire_spare().filter(|_| !self.is_removed()) else {
+                        round.skip();
+                        continue;
+                    };
+                    if let Some(which) = round.join() {
                         let start = self.start();
                         last_start = start.at;
-                        open.push(Box::pin(self.probe(which, start, places)));
+                        open.push(Box::pin(self.probe(which, start, permits)));
                     }
                 }
             }
         }
     }
 
-    /// Places for a probe that joins; `None` if there is no room, or the target is removed.
-    fn free_places(&self) -> Option<ProbePermits<'_>> {
-        self.declared.upgrade()?;
-        self.try_places(if self.lane == Lane::Quick { Lane::Slow } else { self.lane })
+    fn done(&self, samples: Vec<(Sample, Start)>, last_start: Instant) -> Done {
+        let replaced = self.fault.as_deref().and_then(RoundFault::replaced);
+        Done {
+            id: self.id,
+            samples,
+            last_start,
+            was_overdue: false,
+            was_overtaken: false,
+            delayed_by: None,
+            replaced,
+        }
     }
 
-    fn try_places(&self, lane: Lane) -> Option<ProbePermits<'_>> {
-        let tenant = self.tenant;
-        Some((self.host.try_enter(tenant, lane)?, self.means.global.try_enter(tenant, lane)?))
+    fn is_removed(&self) -> bool {
+        self.declared.strong_count() == 0
     }
 
     fn start(&self) -> Start {
@@ -188,7 +208,7 @@ impl Attempt {
         &self,
         (place, timeout): (usize, Duration),
         start: Start,
-        places: ProbePermits<'_>,
+        permits: Permits<'_>,
     ) -> (usize, Sample, Start) {
         let (kind, mut spec) = (self.spec.check.kind.label(), self.spec.clone());
         if timeout != spec.timeout {
@@ -202,12 +222,13 @@ impl Attempt {
             );
             abstained(AbstentionKind::Resources, "the probe panicked; see the agent's log")
         });
-        drop(places);
         self.means.meters.finished(kind, &sample);
-        match &self.fault {
-            Some(fault) => (place, Box::pin(fault.apply(sample, start, timeout)).await, start),
-            None => (place, sample, start),
-        }
+        let sample = match &self.fault {
+            Some(fault) => Box::pin(fault.apply(sample, start, timeout)).await,
+            None => sample,
+        };
+        drop(permits);
+        (place, sample, start)
     }
 }
 

@@ -30,7 +30,7 @@ use crate::tls::alerts::refuses_client;
 use crate::trace::{Awaited, Step, Stop, abstained, failed};
 
 /// How many addresses of a name are tried.
-const MAX_ADDRESSES: usize = 4;
+pub(crate) const MAX_ADDRESSES: usize = 4;
 /// The next address is tried beside a silent one after an eighth of the probe's time, between these bounds (RFC 8305, 5).
 const STAGGER: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(250));
 

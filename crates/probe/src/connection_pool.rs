@@ -20,7 +20,8 @@ use holdfast_types::spec::TlsOptions;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
-use crate::descriptors::Descriptors;
+use crate::concurrency_limit::{Lane, Permits};
+use crate::descriptors::{Descriptors, SOCKETS};
 use crate::http1_connection::Line;
 
 /// For how long after its opening a connection is used.
@@ -57,6 +58,9 @@ impl Origin {
     }
 }
 
+/// A kept connection's slot in the pool, and its descriptor.
+pub(crate) type Reservation = (OwnedSemaphorePermit, Permits<'static>);
+
 /// A prober's idle connections.
 #[derive(Debug)]
 pub(crate) struct ConnectionPool {
@@ -67,7 +71,7 @@ pub(crate) struct ConnectionPool {
 
 #[derive(Debug, Default)]
 struct State {
-    spares: HashMap<Target, (IdleConnection, OwnedSemaphorePermit)>,
+    spares: HashMap<Target, (IdleConnection, Reservation)>,
     is_swept: bool,
     has_warned: bool,
 }
@@ -100,7 +104,7 @@ impl ConnectionPool {
     }
 
     /// Takes the connection of a target in any state, with its share of the descriptors.
-    pub(crate) fn remove(&self, target: &Target) -> Option<(IdleConnection, OwnedSemaphorePermit)> {
+    pub(crate) fn remove(&self, target: &Target) -> Option<(IdleConnection, Reservation)> {
         self.lock().spares.remove(target)
     }
 
@@ -110,7 +114,7 @@ impl ConnectionPool {
             return;
         }
         let mut state = self.lock();
-        let Ok(place) = self.room.clone().try_acquire_owned() else {
+        let Some(place) = self.reserve() else {
             if !std::mem::replace(&mut state.has_warned, true) {
                 tracing::warn!(
                     kept = Descriptors::of_process().spares(),
@@ -123,6 +127,13 @@ impl ConnectionPool {
         if !std::mem::replace(&mut state.is_swept, true) {
             tokio::spawn(sweep(Arc::downgrade(self)));
         }
+    }
+
+    fn reserve(&self) -> Option<Reservation> {
+        let slot = self.room.clone().try_acquire_owned().ok()?;
+        let mut descriptor = Permits::new();
+        SOCKETS.try_acquire(Lane::Slow, 1, &mut descriptor)?;
+        Some((slot, descriptor))
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

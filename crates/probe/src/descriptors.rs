@@ -1,27 +1,42 @@
-//! How many of the process's descriptors probes may take.
+//! How many of the process's file descriptors probes may take.
 //!
 //! Endpoints that hang keep every probe open. Without a bound, they would leave no descriptor for
-//! the audit store, the API or DNS over TCP.
+//! Raft, the audit store, the API or DNS over TCP.
 //!
-//! Invariant: the probes of both groups of an agent and all spare connections leave an eighth of the limit.
+//! Invariant: the probes of all groups and the kept connections together leave a quarter of the limit.
 
+use std::sync::{Arc, LazyLock};
+
+use holdfast_types::spec::Address;
 use rustix::process::{Resource, getrlimit};
+
+use crate::concurrency_limit::ConcurrencyLimit;
+use crate::connect::MAX_ADDRESSES;
 
 /// Below this limit of descriptors, the rest of the agent needs a larger share of them.
 const FEW: usize = 8192;
 
-/// An agent has a scheduler for each of its groups. Each has its own share, so that neither starves the other.
-const GROUPS: usize = 2;
+/// The descriptors that all probes and kept connections of this process share.
+pub(crate) static SOCKETS: LazyLock<Arc<ConcurrencyLimit>> =
+    LazyLock::new(|| Arc::new(ConcurrencyLimit::new(Descriptors::of_process().sockets())));
+
+/// Returns the most sockets of one probe. The addresses of a host name are tried side by side.
+pub(crate) fn sockets_per_probe(address: &Address) -> u32 {
+    match address {
+        Address::Ip(_) => 1,
+        Address::Name(_) => MAX_ADDRESSES as u32,
+    }
+}
 
 /// A limit of open files.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Descriptors(usize);
+pub(crate) struct Descriptors(pub(crate) usize);
 
 impl Descriptors {
-    /// Reads the limit of this process.
+    /// Returns the limit that this process had at the first call.
     pub(crate) fn of_process() -> Self {
-        let limit = getrlimit(Resource::Nofile).current;
-        Self(limit.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX))
+        static LIMIT: LazyLock<Option<u64>> = LazyLock::new(|| getrlimit(Resource::Nofile).current);
+        Self(LIMIT.and_then(|most| usize::try_from(most).ok()).unwrap_or(usize::MAX))
     }
 
     /// Returns the most connections that the process keeps between probes.
@@ -29,36 +44,24 @@ impl Descriptors {
         if self.0 < FEW { self.0 / 8 } else { self.0 / 2 }
     }
 
-    /// Returns how many of the `wanted` probes a group may have open at once, and warns if these are fewer.
-    pub(crate) fn probes(self, wanted: usize) -> usize {
-        let most = if self.0 < FEW { self.0 / 2 } else { self.0 / 8 * 3 } / GROUPS;
-        if most < wanted {
-            tracing::warn!(
-                probes = most,
-                open_files = self.0,
-                "fewer probes than `probe.max_concurrency` run at once; raise the limit of open files"
-            );
-        }
-        wanted.min(most).max(1)
+    /// Returns the most sockets of probes and kept connections together. One probe always fits.
+    pub(crate) fn sockets(self) -> usize {
+        let share = if self.0 < FEW { self.0 / 8 * 5 } else { self.0 / 4 * 3 };
+        share.max(2 * MAX_ADDRESSES)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::concurrency_limit::Lane;
 
     #[test]
-    fn probes_and_spare_connections_leave_descriptors_to_the_rest_of_the_agent() {
-        for limit in [64, 256, 1024, FEW - 1, FEW, 65_536] {
-            let descriptors = Descriptors(limit);
-            let taken = 2 * descriptors.probes(100_000) + descriptors.spares();
-            assert!(taken <= limit - limit / 8, "{taken} of {limit}");
+    fn kept_connections_leave_descriptors_to_probes_and_both_to_the_rest_of_the_agent() {
+        for limit in [64, 256, 1024, FEW - 1, FEW, 65_536, usize::MAX] {
+            let sockets = Descriptors(limit).sockets();
+            assert!(sockets <= limit - limit / 4, "{sockets} of {limit}");
+            assert!(Lane::Slow.share_of(sockets) - Descriptors(limit).spares() >= limit / 8);
         }
-    }
-
-    #[test]
-    fn only_a_low_limit_lowers_the_number_of_probes() {
-        let probes = |limit: usize| Descriptors(limit).probes(512);
-        assert_eq!([0, 256, 1024, FEW, usize::MAX].map(probes), [1, 64, 256, 512, 512]);
     }
 }

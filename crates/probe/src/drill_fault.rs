@@ -10,9 +10,8 @@
 //! The target's own sampler sees only real results. So a real failure is still found, and a drill
 //! never makes an observer doubt its network.
 //!
-//! A probe has released its permits and its connection before it waits for the timeout, so other
-//! targets at the same address are not delayed. The lease runs on the monotonic clock, and ends
-//! without a leader.
+//! A probe keeps its slots until the injected timeout, so limits delay a drill as they would a real
+//! outage. The lease runs on the monotonic clock, and ends without a leader.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -59,6 +58,9 @@ impl TargetFault {
     }
 }
 
+/// The start of a fault, and whether it refuses connections.
+pub(crate) type FaultKey = (Timestamp, bool);
+
 /// A fault during one round of probes.
 #[derive(Debug)]
 pub(crate) struct RoundFault {
@@ -70,6 +72,11 @@ pub(crate) struct RoundFault {
 impl RoundFault {
     pub(crate) fn new(lease: FaultLease) -> Self {
         Self { lease, replaced: OnceLock::new() }
+    }
+
+    /// Returns a value that is equal for the faults of one drill.
+    pub(crate) fn key(&self) -> FaultKey {
+        (self.lease.since, self.lease.refuse)
     }
 
     /// Replaces a pass with a failure, which comes when the real one would.

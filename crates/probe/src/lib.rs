@@ -16,6 +16,7 @@
 //! - No probe connects to an address that the [`AddressPolicy`] denies.
 //! - Health verdicts are decided by the state machine, never here.
 
+mod admission;
 mod assertions;
 mod attempt;
 mod baseline;
@@ -27,6 +28,7 @@ mod connect;
 mod connection_pool;
 mod connection_watch;
 mod cpu_starvation;
+mod demand;
 mod descriptors;
 mod dialogue;
 mod digest;
@@ -43,6 +45,7 @@ mod lazy_tcp;
 pub mod lookup;
 mod metrics;
 mod names;
+mod pacer;
 mod placeholders;
 mod policy;
 mod probe_queue;
@@ -60,6 +63,7 @@ mod tls;
 mod trace;
 mod validate;
 
+pub use demand::ProbeDemand;
 pub use digest::Digest;
 pub use identity::ProbeIdentity;
 pub use kind::command::{ProbeCommand, ProbeCommands};

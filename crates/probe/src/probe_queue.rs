@@ -32,7 +32,7 @@ pub(crate) struct SlotId(pub(crate) u64);
 /// A change of the targets by a new view.
 #[derive(Debug)]
 pub(crate) enum Change {
-    Added,
+    Added(SlotId),
     Retuned(SlotId),
     Removed(Target),
 }
@@ -275,7 +275,7 @@ impl ProbeQueue {
         self.queue.insert((slot.due, id));
         self.ids.insert(target, id);
         self.slots.insert(id, Box::new(slot));
-        changes.push(Change::Added);
+        changes.push(Change::Added(id));
         true
     }
 

@@ -1,13 +1,13 @@
 //! Runs the schedule: one task with a timer, and one spawned task per round of probes under way.
 //!
 //! ```text
-//!  view ─▶ Board ─ due ─▶ gate (per host, then global) ─▶ Prober ─▶ Sampler ─▶ Digest
-//!            ▲                 waits for an interval at most,           │
-//!            └──── next due ◀──── else the sample is Abstain(Late) ◀────┘
+//!  view ─▶ ProbeQueue ─ due ─▶ pacing and limits ─▶ Prober ─▶ Sampler ─▶ Digest
+//!               ▲                                               │
+//!               └─────────────────── next due ◀─────────────────┘
 //! ```
 //!
 //! A target has at most one round under way, so the number of tasks is bounded by the number of targets, and the
-//! number of open connections by `max_concurrency`. Time is tokio's; nothing here reads a clock of its own, so a
+//! number of open connections by `admission`. Time is tokio's; nothing here reads a clock of its own, so a
 //! paused runtime drives it deterministically.
 //!
 //! Waking up costs more than a probe does. So while many rounds are due together, they begin [`GATHER`] apart, and
@@ -23,21 +23,23 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use holdfast_failover::input::FailoverView;
 use holdfast_failover::observation::{ObserverState, Target};
+use holdfast_failover::recovery_time::ProbeLimit;
 use holdfast_failover::sample::{Abstention, AbstentionKind, Finding};
 use holdfast_failover::stagger::Stagger;
 use holdfast_types::seam::Clock;
 use holdfast_types::spec::Address;
 use holdfast_types::{AgentName, Timestamp};
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
+use crate::admission::{AGENT_BURST, HOST_BURST, HostTarget, Scope};
 use crate::attempt::{Attempt, AttemptContext, Done};
 use crate::batch::Batches;
 use crate::concurrency_limit::ConcurrencyLimit;
 use crate::connection_watch::WatchGuard;
-use crate::descriptors::Descriptors;
+use crate::descriptors::{Descriptors, SOCKETS};
 use crate::digest::Digest;
 use crate::drill_fault::FaultTracker;
 use crate::metrics;
@@ -50,9 +52,9 @@ use crate::slot::Slot;
 /// The bounds of a scheduler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SchedulerConfig {
-    /// The most probes under way at once; 512 by default. A low limit of open files lowers it.
+    /// The most probes under way at once; 100,000 by default. A low limit of open files lowers it.
     pub max_concurrency: usize,
-    /// The most probes under way to one address; 32 by default.
+    /// The most probes under way to one address; 16,000 by default, which leaves local ports free.
     pub per_host: usize,
     /// The most targets; 1,000,000 by default. Those beyond are not probed, and a warning says so.
     pub max_targets: usize,
@@ -60,7 +62,7 @@ pub struct SchedulerConfig {
 
 impl Default for SchedulerConfig {
     fn default() -> Self {
-        Self { max_concurrency: 512, per_host: 32, max_targets: 1_000_000 }
+        Self { max_concurrency: 100_000, per_host: 16_000, max_targets: 1_000_000 }
     }
 }
 
@@ -76,7 +78,7 @@ const CROWD: usize = 8;
 const GATHER: Duration = Duration::from_millis(4);
 /// How long a scheduler that stops waits for the cleanup of transactions.
 const LAST_CLEANUPS: Duration = Duration::from_secs(1);
-/// How often the log says that a gate is full.
+/// How often the log says that a limit is full.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Asks a scheduler for immediate bursts.
@@ -143,10 +145,11 @@ pub struct Scheduler {
     watches: JoinSet<Vec<SlotId>>,
     /// No round begins before this.
     gathers_until: Instant,
-    hosts: BTreeMap<Address, Arc<ConcurrencyLimit>>,
+    sockets: Arc<ConcurrencyLimit>,
+    hosts: BTreeMap<Address, Arc<Scope>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
-    /// When the log last said that a gate is full.
+    /// When the log last said that a limit is full.
     warned_at: Option<Instant>,
 }
 
@@ -187,6 +190,7 @@ impl Scheduler {
             sharers: HashMap::default(),
             watches: JoinSet::new(),
             gathers_until: Instant::now(),
+            sockets: SOCKETS.clone(),
             hosts: BTreeMap::new(),
             many_hosts: MANY_HOSTS,
             warned_at: None,
@@ -198,6 +202,13 @@ impl Scheduler {
     #[must_use]
     pub fn with_sentinels(mut self, sentinels: Arc<dyn Sentinels>) -> Self {
         self.sentinels = sentinels;
+        self
+    }
+
+    /// Gives the scheduler its own limit of open files, instead of sharing that of the process.
+    #[must_use]
+    pub fn with_open_files(mut self, limit: usize) -> Self {
+        self.sockets = Arc::new(ConcurrencyLimit::new(Descriptors(limit).sockets()));
         self
     }
 
@@ -235,13 +246,14 @@ impl Scheduler {
     ) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let (confirms, overdue) = (self.confirms.clone(), self.overdue.clone());
+            let (expired, mut expiries) = mpsc::unbounded_channel();
             let means = Arc::new(AttemptContext {
                 prober: self.prober.clone(),
                 clock: self.clock.clone(),
                 sentinels: self.sentinels.clone(),
-                global: ConcurrencyLimit::new(
-                    Descriptors::of_process().probes(self.config.max_concurrency),
-                ),
+                agent: self.agent_scope(),
+                sockets: self.sockets.clone(),
+                expired,
                 meters: metrics::Meters::default(),
                 overdue: overdue.clone(),
             });
@@ -254,6 +266,8 @@ impl Scheduler {
                 tokio::select! {
                     biased;
                     () = cancel.cancelled() => break,
+                    // Before the end of the same round.
+                    Some((id, limit)) = expiries.recv() => self.expire(id, limit),
                     // Panics are caught inside; a task is cancelled only when the scheduler ends.
                     Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
                     ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
@@ -272,6 +286,22 @@ impl Scheduler {
         })
     }
 
+    /// Namespaces get their shares of whichever limit is lower.
+    fn agent_scope(&self) -> Scope {
+        if self.sockets.size() < self.config.max_concurrency {
+            Scope::new(ProbeLimit::OpenFiles, self.sockets.size(), AGENT_BURST)
+        } else {
+            Scope::new(ProbeLimit::MaxConcurrency, self.config.max_concurrency, AGENT_BURST)
+        }
+    }
+
+    fn add_to_host(&mut self, id: SlotId) {
+        let Some(slot) = self.board.slot_mut(id) else { return };
+        let new = || Arc::new(Scope::new(ProbeLimit::PerHost, self.config.per_host, HOST_BURST));
+        let host = self.hosts.entry(slot.spec.endpoint.probed().0.clone()).or_insert_with(new);
+        slot.host = Some(HostTarget::new(host.clone()));
+    }
+
     fn reconcile(&mut self, view: &dyn FailoverView) {
         let nothing = Services::new();
         let me = view.agents().values().find(|agent| agent.name == self.agent);
@@ -288,14 +318,14 @@ impl Scheduler {
         }
         for change in changes {
             match change {
-                Change::Added => {}
+                Change::Added(id) => self.add_to_host(id),
                 Change::Retuned(id) => self.publish(id),
                 Change::Removed(target) => self.digest.remove(&target),
             }
         }
-        // A gate that only the map holds has no target. They are looked through when they have doubled.
+        // A host that only the map holds has no target. They are looked through when they have doubled.
         if self.hosts.len() >= self.many_hosts {
-            self.hosts.retain(|_, gate| Arc::strong_count(gate) > 1);
+            self.hosts.retain(|_, host| Arc::strong_count(host) > 1);
             self.many_hosts = MANY_HOSTS.max(2 * self.hosts.len());
         }
         let (probed, refused) = self.board.counts();
@@ -305,6 +335,8 @@ impl Scheduler {
 
     fn start_due(&mut self, means: &Arc<AttemptContext>) {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
+        let (targets, _) = self.board.counts();
+        means.agent.set_targets(targets);
         let mut starting = StartingRounds::default();
         while let Some((id, slot)) = self.board.take_due(now) {
             drop(slot.watch.take());
@@ -313,29 +345,19 @@ impl Scheduler {
                 self.sharers.entry(runner).or_default().push(id);
                 continue;
             }
-            let spec = slot.spec.clone();
-            let new_gate = || Arc::new(ConcurrencyLimit::new(self.config.per_host));
-            let of_host = || {
-                self.hosts.entry(spec.endpoint.probed().0.clone()).or_insert_with(new_gate).clone()
-            };
-            let host = slot.gate.get_or_insert_with(of_host).clone();
-            let (plan, due, patience) = (slot.plan(), slot.due, slot.patience());
-            let (declared, means) = (Arc::downgrade(&slot.declared), means.clone());
-            let (lane, rank, fault) = (slot.lane, slot.rank(), slot.round_fault());
-            let tenant = slot.tenant;
             let attempt = Attempt {
                 id,
-                spec,
-                plan,
-                due,
-                patience,
-                tenant,
-                lane,
-                rank,
-                host,
-                declared,
-                means,
-                fault,
+                spec: slot.spec.clone(),
+                plan: slot.plan(),
+                due: slot.due,
+                expires: slot.expires(),
+                pacing: slot.pacing(),
+                tenant: slot.tenant,
+                lane: slot.lane,
+                host: slot.host.as_ref().expect("set when the target was added").scope(),
+                declared: Arc::downgrade(&slot.declared),
+                means: means.clone(),
+                fault: slot.round_fault(),
             };
             if slot.is_light() {
                 light.push(attempt);
@@ -369,16 +391,28 @@ impl Scheduler {
         }
     }
 
-    fn warn_of_limit(&mut self, why: &str) {
+    fn warn_of_limit(&mut self, limit: ProbeLimit) {
         if self.warned_at.is_none_or(|at| at.elapsed() >= WARN_EVERY) {
             self.warned_at = Some(Instant::now());
-            tracing::warn!(why, "probes are left out, and failovers may be late; raise that limit");
+            tracing::warn!(%limit, "probes wait for a free slot, which delays failovers; raise this limit");
+        }
+    }
+
+    /// Withdraws the results of the targets whose round has waited too long at a limit.
+    fn expire(&mut self, runner: SlotId, limit: ProbeLimit) {
+        self.warn_of_limit(limit);
+        let sharers = self.sharers.get(&runner).into_iter().flatten().copied();
+        for id in std::iter::once(runner).chain(sharers) {
+            if let Some(slot) = self.board.slot_mut(id) {
+                slot.expired_at_limit = Some(limit);
+            }
+            self.publish(id);
         }
     }
 
     fn finish(&mut self, done: &Done) {
-        if let Some(why) = done.turned_away {
-            self.warn_of_limit(why);
+        if let Some(limit) = done.delayed_by {
+            self.warn_of_limit(limit);
         }
         let (sharers, now) = (self.sharers.remove(&done.id).unwrap_or_default(), Instant::now());
         self.record(done.id, done, now);
@@ -418,13 +452,14 @@ impl Scheduler {
     fn record(&mut self, id: SlotId, done: &Done, now: Instant) {
         let base = self.board.grid_base();
         let Some(slot) = self.board.slot_mut(id) else { return };
+        let had_expired = slot.expired_at_limit.is_some();
         let was_proven = slot.is_proven();
         let before = std::mem::replace(&mut slot.is_shown, true).then(|| slot.state());
         let recorded = slot.record(done, now, base);
         let (after, is_proven) = (slot.state(), slot.is_proven());
         // A down can come into doubt until it is proven, and a drill's fault is detected at its start.
         let is_settled = !slot.down || was_proven && is_proven && after.drill_fault.is_none();
-        let is_known = is_settled && before == Some(after);
+        let is_known = is_settled && !had_expired && before == Some(after);
         if let Some(state) = recorded.changed {
             tracing::debug!(target = %slot.spec.target, state = state.label(), "check result changed");
             self.next_look = Some(now);
@@ -547,13 +582,23 @@ impl Scheduler {
         }
     }
 
+    /// Returns why the result of a target's sampler does not count at present.
+    fn abstention(&self, slot: &Slot) -> Option<Abstention> {
+        if let Some(limit) = slot.expired_at_limit {
+            let why = format!("the probe could not start in time: other probes fill {limit}");
+            return Some(Abstention::new(AbstentionKind::Late, why));
+        }
+        let why = "since it failed, neither an anchor nor an agent elsewhere has answered";
+        self.is_in_doubt(slot).then(|| Abstention::new(AbstentionKind::CutOff, why))
+    }
+
     fn show(&self, slot: &Slot) {
         let mut state = slot.state();
-        if self.is_in_doubt(slot) {
+        if let Some(abstention) = self.abstention(slot) {
             state.opinion.state = ObserverState::Unknown;
             state.opinion.failure = None;
-            let why = "since it failed, neither an anchor nor an agent elsewhere has answered";
-            state.opinion.abstention = Some(Arc::new(Abstention::new(AbstentionKind::CutOff, why)));
+            state.opinion.role = None;
+            state.opinion.abstention = Some(Arc::new(abstention));
         }
         self.digest.put(&slot.spec.target, state);
     }

@@ -1,25 +1,27 @@
 //! One target on the schedule, with its check, its sampler and the time of its next probe.
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_failover::probe_round::RoundPlan;
+use holdfast_failover::recovery_time::ProbeLimit;
 use holdfast_failover::sample::{AbstentionKind, FailureKind, Finding, Sample};
 use holdfast_failover::sampler::{Recorded, Sampler};
 use holdfast_types::DnsName;
 use holdfast_types::spec::{CheckKind, Endpoint};
 use tokio::time::Instant;
 
+use crate::admission::{HostTarget, Tenant};
 use crate::attempt::{Done, Start};
 use crate::batch;
 use crate::cadence::{Cadence, GridBase, Seeds};
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Rank, Tenant};
+use crate::concurrency_limit::Lane;
 use crate::connection_watch::WatchGuard;
 use crate::digest::{LatencyHistory, TargetState};
 use crate::drill_fault::{FaultLease, RoundFault, TargetFault};
 use crate::identity::ProbeIdentity;
+use crate::pacer::Pacing;
 use crate::prober::{ProbeSpec, Prober};
 use crate::sentinels::SentinelSilence;
 use crate::shared_check::SharedCheck;
@@ -34,9 +36,7 @@ const PROOFS: u8 = 2;
 const OUTLIVED: Duration = Duration::from_secs(5);
 /// A probe that takes this long is slow, and so is one that times out.
 const SLOW: Duration = Duration::from_millis(250);
-/// For so long after a failure, a round that finds no place is no abstention.
-///
-/// Abstentions would erase a run of failures, or a down before other observers share it.
+/// The result of a failing target expires this much later, so that other observers can confirm it.
 const FAILURE_STANDS: Duration = Duration::from_secs(30);
 
 /// The declaration of a target: its endpoint and its check.
@@ -77,8 +77,8 @@ pub(crate) struct Slot {
     identity: Option<ProbeIdentity>,
     /// True if `identity` is that of the present `spec`.
     is_identified: bool,
-    /// The gate of its host, from its first probe on.
-    pub(crate) gate: Option<Arc<ConcurrencyLimit>>,
+    /// Its host, which the scheduler sets before the first probe.
+    pub(crate) host: Option<HostTarget>,
     /// Its recent latencies, from the first probe that passes.
     pub(crate) latencies: Option<Arc<LatencyHistory>>,
     /// The watch on the connection of its last probe, until the next one starts.
@@ -88,10 +88,8 @@ pub(crate) struct Slot {
     /// True until the round that a watch moved forward has ended.
     is_hinted: bool,
     pub(crate) lane: Lane,
-    /// The rounds in a row that were late, or left a run undecided.
-    in_vain: u32,
-    /// Then it waits on without a pause, because places may always come free within that pause.
-    was_turned_away: bool,
+    /// The limit at which the round under way has waited until the last result expired.
+    pub(crate) expired_at_limit: Option<ProbeLimit>,
     /// True from the end of its first round on, when the digest has its observation.
     pub(crate) is_shown: bool,
     fingerprint: u64,
@@ -140,14 +138,13 @@ impl Slot {
             spec: asked.into_probe(target),
             identity: None,
             is_identified: false,
-            gate: None,
+            host: None,
             latencies: None,
             watch: None,
             hinted_at: None,
             is_hinted: false,
             lane: Lane::Quick,
-            in_vain: 0,
-            was_turned_away: false,
+            expired_at_limit: None,
             is_shown: false,
             seeds,
             steers: false,
@@ -200,13 +197,18 @@ impl Slot {
         Cadence::new(base, seeds, self.spec.check.interval)
     }
 
-    /// The longest delay of a probe after which its result still counts.
-    pub(crate) fn patience(&self) -> Duration {
-        self.spec.check.interval / if self.was_turned_away { 1 } else { 2 }
+    /// Returns when its result is too old, if the round that is due has not started by then.
+    pub(crate) fn expires(&self) -> Instant {
+        let grace = if self.failed_at().is_some() { FAILURE_STANDS } else { Duration::ZERO };
+        self.due + self.spec.check.interval * Sampler::MAX_ABSTENTIONS.into() + grace
     }
 
-    pub(crate) fn rank(&self) -> Rank {
-        (Reverse(self.in_vain), self.due + self.patience())
+    pub(crate) fn pacing(&self) -> Pacing {
+        if self.sampler.state() == ObserverState::Unknown && self.outage.is_none() {
+            Pacing::startup(self.spec.check.interval)
+        } else {
+            Pacing::regular(self.spec.check.interval)
+        }
     }
 
     pub(crate) fn state(&self) -> TargetState {
@@ -255,6 +257,9 @@ impl Slot {
 
     /// Begins a burst of probes, unless one is under way.
     pub(crate) fn confirm(&mut self) {
+        if !self.running {
+            self.sampler.note_hint();
+        }
         self.sampler.confirm();
         self.fault.iter_mut().for_each(|fault| fault.sampler.confirm());
     }
@@ -276,15 +281,16 @@ impl Slot {
     /// Records the samples of the round that has ended, and schedules the next one.
     pub(crate) fn record(&mut self, done: &Done, now: Instant, base: GridBase) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
-        let is_recent = |failed: Instant| now < failed + FAILURE_STANDS;
-        let stands = done.turned_away.is_some() && self.failed_at().is_some_and(is_recent);
-        for (sample, start) in done.real_samples().iter().filter(|_| !stands) {
+        if done.was_overtaken {
+            self.sampler.record_overtaken();
+        }
+        for (sample, start) in done.real_samples() {
             let Recorded { changed, suspect } = self.count(sample, start);
             all = Recorded { changed: changed.or(all.changed), suspect: suspect || all.suspect };
         }
         self.fault.take_if(|fault| fault.lease.until <= now);
         if let Some(fault) = self.fault.as_mut().filter(|fault| !fault.is_detected()) {
-            for (sample, start) in done.samples.iter().filter(|_| !stands) {
+            for (sample, start) in &done.samples {
                 all.suspect |= fault.sampler.record(sample, start.wall).suspect;
             }
         }
@@ -294,12 +300,11 @@ impl Slot {
         }
         self.hinted_at.take_if(|_| self.down);
         self.running = false;
-        let was_late = done.samples.iter().any(|(sample, _)| is_late(sample));
-        let is_open = was_late || self.sampler.hurry().is_some();
-        self.in_vain = if is_open { self.in_vain.saturating_add(1) } else { 0 };
-        self.was_turned_away = done.turned_away.is_some();
+        for (sample, _) in &done.samples {
+            self.lane = self.lane_after(sample);
+            self.expired_at_limit = None;
+        }
         self.due = match self.sampler.hurry().or(self.pacer().hurry()) {
-            _ if self.was_turned_away => now,
             Some(gap) => now.max(done.last_start + gap),
             None => self.cadence(base).following(self.due, now),
         };
@@ -331,7 +336,6 @@ impl Slot {
         if let Some(state) = recorded.changed {
             self.down = state == ObserverState::Down;
         }
-        self.lane = self.lane_after(sample);
         if self.steers || self.thresholds.is_some() {
             let thresholds = self.thresholds.as_deref().map(Vec::as_slice);
             self.sampler.follow_latency(thresholds.unwrap_or_default());
@@ -344,8 +348,7 @@ impl Slot {
         match &sample.finding {
             _ if is_late(sample) => self.lane,
             Finding::Fail(failure) if is_slow || failure.kind == FailureKind::Timeout => {
-                // One that was turned away too often has lost its opinion.
-                if self.down || self.lane == Lane::Hanging { Lane::Hanging } else { Lane::Slow }
+                if self.down { Lane::Hanging } else { Lane::Slow }
             }
             _ if is_slow => Lane::Slow,
             _ => Lane::Quick,
@@ -390,7 +393,7 @@ mod tests {
 
     #[test]
     fn what_exists_for_each_target_is_small() {
-        assert!(size_of::<Slot>() <= 320, "{}", size_of::<Slot>());
+        assert!(size_of::<Slot>() <= 328, "{}", size_of::<Slot>());
         assert!(size_of::<ProbeSpec>() <= 176, "{}", size_of::<ProbeSpec>());
     }
 }

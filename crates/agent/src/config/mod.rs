@@ -36,7 +36,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_dns::{GeoConfig, QueryLogConfig};
-use holdfast_probe::{AddressPolicy, NetProber, ProbeCommands};
+use holdfast_probe::{AddressPolicy, NetProber, ProbeCommands, SchedulerConfig};
 use holdfast_state::analysis::agent_placement::Placed;
 use holdfast_state::cluster::agent_roles::AgentRoles;
 use holdfast_types::seam::Clock;
@@ -266,6 +266,14 @@ pub struct Probe {
     pub icmp_source: Vec<IpAddr>,
     /// The programs that checks may run.
     pub commands: ProbeCommands,
+}
+
+impl Probe {
+    /// Returns the bounds of a scheduler.
+    pub(crate) fn scheduler(&self) -> SchedulerConfig {
+        let Self { max_concurrency, per_host, max_targets, .. } = *self;
+        SchedulerConfig { max_concurrency, per_host, max_targets }
+    }
 }
 
 impl Probe {

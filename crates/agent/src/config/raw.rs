@@ -556,8 +556,9 @@ impl RawSecrets {
 
 impl RawProbe {
     fn check(self) -> Result<Probe, Problem> {
-        let max_concurrency = self.max_concurrency.unwrap_or(512);
-        let per_host = self.per_host.unwrap_or(16);
+        let defaults = holdfast_probe::SchedulerConfig::default();
+        let max_concurrency = self.max_concurrency.unwrap_or(defaults.max_concurrency);
+        let per_host = self.per_host.unwrap_or(defaults.per_host);
         for (key, value) in
             [("probe.max_concurrency", max_concurrency), ("probe.per_host", per_host)]
         {

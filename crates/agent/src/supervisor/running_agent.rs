@@ -11,7 +11,7 @@ use std::time::Duration;
 use holdfast_audit::{AuditLog, AuditStore};
 use holdfast_consensus::{Fatal, Group, GroupDeps, Groups, Member, RaftRole, Storage};
 use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Transfers};
-use holdfast_probe::{AddressPolicy, Prober, SchedulerConfig};
+use holdfast_probe::{AddressPolicy, Prober};
 use holdfast_types::AgentId;
 use holdfast_types::seam::{Clock, Entropy};
 use holdfast_wire::peer::Wire;
@@ -205,7 +205,7 @@ impl RunningAgent {
         let outlook = Arc::new(IsolationCheck::new(group.clone(), peers.clone(), anchors));
         let probing = Arc::new(ProbeRunner::new(
             config.node.name.clone(),
-            scheduler_config(config),
+            config.probe.scheduler(),
             seams.prober.clone(),
             seams.clock.clone(),
             outlook.clone(),
@@ -484,12 +484,4 @@ fn open_audit(config: &AgentConfig, storage: &AuditStorage) -> Result<AuditLog, 
         tracing::error!(reason = repair.reason, moved_to = ?repair.moved_to, "the audit store is rebuilt from peers");
     }
     Ok(log)
-}
-
-fn scheduler_config(config: &AgentConfig) -> SchedulerConfig {
-    SchedulerConfig {
-        max_concurrency: config.probe.max_concurrency,
-        per_host: config.probe.per_host,
-        max_targets: config.probe.max_targets,
-    }
 }

@@ -9,6 +9,7 @@ mod hints;
 mod overdue;
 mod selection;
 mod sharing;
+mod site;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -174,6 +175,9 @@ impl Sentinels for Reach {
     }
 }
 
+/// The limit of the systemd unit. Tests do not depend on that of their process.
+const OPEN_FILES: usize = 524_288;
+
 /// A running scheduler with its world.
 struct Stage {
     script: Arc<Script>,
@@ -186,6 +190,10 @@ struct Stage {
 
 impl Stage {
     fn new(view: View, config: SchedulerConfig) -> Self {
+        Self::with_open_files(view, config, OPEN_FILES)
+    }
+
+    fn with_open_files(view: View, config: SchedulerConfig, open_files: usize) -> Self {
         let script = Arc::new(Script::default());
         *script.latency.lock().expect("nobody panics with it") = ms(1);
         let digest = Arc::new(Digest::new());
@@ -198,6 +206,7 @@ impl Stage {
         let (sender, receiver) = watch::channel(Arc::new(view));
         let scheduler =
             Scheduler::new(config, agent("n1"), script.clone(), clock(), digest.clone())
+                .with_open_files(open_files)
                 .with_sentinels(reach.clone());
         let confirm = scheduler.confirm_handle();
         let cancel = CancellationToken::new();

@@ -99,7 +99,7 @@ async fn a_fault_causes_no_doubt_and_delays_no_other_service_at_its_address() {
         service("shop", vec![place("a", 1)], vec![patient]),
         service("cart", vec![place("b", 1)], vec![tcp_check()]),
     ];
-    let stage = settled(&services, SchedulerConfig { per_host: 1, ..Default::default() }).await;
+    let stage = settled(&services, SchedulerConfig::default()).await;
     stage.reach.anchored.store(true, Ordering::Relaxed);
     stage.reach.answers.store(false, Ordering::Relaxed);
     stage.script.forget();

@@ -176,7 +176,7 @@ pub(super) fn versions(survey: &Survey) -> Vec<Finding> {
 fn next_step(part: &str, detail: &str, member: &str) -> String {
     match part {
         _ if detail.contains("Too many open files") => format!(
-            "raise the limit of open files on {member}: prlimit --pid PID --nofile=65536, and \
+            "raise the limit of open files on {member}: prlimit --pid PID --nofile=524288, and \
              LimitNOFILE in its unit"
         ),
         _ if detail.contains("the state machine panicked") => format!(
