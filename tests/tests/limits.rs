@@ -540,6 +540,15 @@ const ROWS: &[(&str, &[Value])] = &[
         "cookies of a probe, each of at most 4 KiB",
         &[("probe/src/kind/http/cookies.rs", "MAX_COOKIES", "")],
     ),
+    ("probes of one host that start at once", &[("probe/src/admission.rs", "HOST_BURST", "")]),
+    (
+        "probes of one agent and group that start at once",
+        &[("probe/src/admission.rs", "AGENT_BURST", "")],
+    ),
+    (
+        "hints that wait to be sent to one observer",
+        &[("agent/src/failover/probe_reports/receiver.rs", "PENDING_TARGETS", "")],
+    ),
     ("steps of a check's dialogue", &[("types/src/spec/check/dialogue.rs", "MAX", "")]),
     (
         "bytes that a dialogue receives; 8 KiB in one line",

@@ -31,6 +31,8 @@ pub(super) const RELAY_TIMEOUT: Duration = Duration::from_millis(700);
 const SHORTEST_WAIT: Duration = Duration::from_millis(10);
 /// Targets in one request to confirm.
 const CONFIRM_TARGETS: usize = 4096;
+/// Targets that wait to be sent to one member. Further ones are left to its regular probes.
+const PENDING_TARGETS: usize = 65_536;
 
 /// The leader's side of observing; every agent has one, and only the leader's is used.
 #[derive(Debug)]
@@ -224,7 +226,7 @@ impl ReportReceiver {
 
     /// Asks every observer to look at once. Nobody waits for it.
     pub(super) fn ask_everybody(&self, suspects: &[Target]) {
-        let suspects: BTreeSet<&Target> = suspects.iter().take(CONFIRM_TARGETS).collect();
+        let suspects: BTreeSet<&Target> = suspects.iter().take(PENDING_TARGETS).collect();
         let suspects: Vec<Target> = suspects.into_iter().cloned().collect();
         metrics::counter!("holdfast_suspicions_total").increment(suspects.len() as u64);
         self.confirm.confirm(&suspects);
@@ -315,19 +317,20 @@ fn gather(asking: &PendingConfirmations, member: AgentId, suspects: &[Target]) -
     let mut asking = asking.lock().unwrap_or_else(PoisonError::into_inner);
     let idle = !asking.contains_key(&member);
     let waiting = asking.entry(member).or_default();
-    let room = CONFIRM_TARGETS.saturating_sub(waiting.len());
+    let room = PENDING_TARGETS.saturating_sub(waiting.len());
     waiting.extend(suspects.iter().take(room).cloned());
     idle
 }
 
-/// Takes what has gathered for a member; `None`, and nobody asks it any more, where nothing has.
+/// Takes the next request to a member; `None`, and nobody asks it any more, where nothing has.
 fn gathered(asking: &PendingConfirmations, member: AgentId) -> Option<Vec<Target>> {
     let mut asking = asking.lock().unwrap_or_else(PoisonError::into_inner);
-    let waiting = asking.get_mut(&member).map(std::mem::take).filter(|waiting| !waiting.is_empty());
-    if waiting.is_none() {
+    let waiting = asking.get_mut(&member)?;
+    if waiting.is_empty() {
         asking.remove(&member);
+        return None;
     }
-    waiting.map(|waiting| waiting.into_iter().collect())
+    Some(std::iter::from_fn(|| waiting.pop_first()).take(CONFIRM_TARGETS).collect())
 }
 
 /// Asks a member to look at what has gathered, until nothing gathers any more.
@@ -369,9 +372,11 @@ mod tests {
         assert_eq!(gathered(&asking, member), None);
         assert!(gather(&asking, member, &[target("e1")]), "whoever asked it has ended");
         let many: Vec<Target> =
-            (0..=CONFIRM_TARGETS).map(|number| target(&format!("f{number}"))).collect();
+            (0..=PENDING_TARGETS).map(|number| target(&format!("f{number}"))).collect();
         gather(&asking, member, &many);
-        assert_eq!(gathered(&asking, member).map(|all| all.len()), Some(CONFIRM_TARGETS));
+        let requests = std::iter::from_fn(|| gathered(&asking, member));
+        let lengths: Vec<_> = requests.map(|request| request.len()).collect();
+        assert_eq!(lengths, [CONFIRM_TARGETS; PENDING_TARGETS / CONFIRM_TARGETS]);
     }
 
     #[tokio::test(start_paused = true)]
