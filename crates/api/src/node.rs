@@ -12,7 +12,7 @@ use holdfast_audit::AuditCheckpoint;
 use holdfast_failover::answers::Answers;
 use holdfast_failover::observation::Target;
 use holdfast_failover::propagation::{ParentSighting, Sighting};
-use holdfast_failover::recovery_time::GroupTimes;
+use holdfast_failover::recovery_time::{GroupTimes, ProbeDelay};
 use holdfast_failover::steer::Place;
 use holdfast_types::spec::{Check, Endpoint, Service, Zone};
 use holdfast_types::{AgentId, ResourceName, Timestamp};
@@ -166,6 +166,11 @@ pub trait NodeFacts: Send + Sync + 'static {
     }
     /// What the group adds to every failover.
     fn group_times(&self) -> GroupTimes;
+    /// How long the probes of a service can wait for other probes, under this node's limits.
+    fn probe_delay(&self, service: &Service) -> ProbeDelay {
+        let _ = service;
+        ProbeDelay::default()
+    }
     /// How long an agent may be silent before its opinions do not count.
     fn silent_after(&self) -> Duration;
     /// What DNS answers from here. Errors: why it answers SERVFAIL to every question.

@@ -7,6 +7,7 @@ pub(crate) mod endpoint_resolver;
 pub(crate) mod isolation_check;
 pub(crate) mod latency_collector;
 pub(crate) mod offline;
+pub(crate) mod probe_demand;
 pub(crate) mod probe_reports;
 pub(crate) mod probe_runner;
 pub(crate) mod propagation_monitor;

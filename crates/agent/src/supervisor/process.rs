@@ -13,7 +13,7 @@ use holdfast_dns::{
     SigningContext, Transfers, XdpFallback,
 };
 use holdfast_failover::answers::Answers;
-use holdfast_failover::recovery_time::GroupTimes;
+use holdfast_failover::recovery_time::{GroupTimes, ProbeDelay};
 use holdfast_failover::steer::Place;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::{Clock, Entropy};
@@ -415,6 +415,10 @@ impl NodeFacts for AgentFacts {
             publish: pace.timings.heartbeat,
             doubt: self.longest_doubt(),
         }
+    }
+
+    fn probe_delay(&self, service: &holdfast_types::spec::Service) -> ProbeDelay {
+        AgentFacts::probe_delay(self, service)
     }
 
     fn silent_after(&self) -> Duration {

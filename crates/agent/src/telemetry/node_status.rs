@@ -11,11 +11,13 @@ use holdfast_dns::{AnswersSource, Geo, OnDisk, Parts as DnsParts, Unsignable, Xd
 use holdfast_failover::answers::Answers;
 use holdfast_failover::decision::{Basis, BlockReason};
 use holdfast_failover::quorum::Verdict;
+use holdfast_failover::recovery_time::ProbeDelay;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_oidc::Provider as IdentityProvider;
 use holdfast_probe::{LONGEST_DOUBT, Sentinels as _};
 use holdfast_state::view::CopyStatus;
 use holdfast_types::Timestamp;
+use holdfast_types::spec::Service;
 use holdfast_types::time::spelled;
 use holdfast_types::zone::copied::Problem;
 
@@ -29,6 +31,7 @@ use crate::context::readiness::HealthPart;
 use crate::context::tasks::Tasks;
 use crate::failover::isolation_check::IsolationCheck;
 use crate::failover::offline::OfflineHandler;
+use crate::failover::probe_demand::DemandCache;
 use crate::integrations::listener_status::ListenerStatus;
 use crate::integrations::providers::Providers;
 use crate::integrations::xds::XdsStatus;
@@ -50,6 +53,7 @@ pub struct AgentFacts {
     sources: Arc<StatusSources>,
     checkpoint_problems: Arc<CheckpointProblems>,
     xds: Arc<XdsStatus>,
+    probe_demand: Arc<DemandCache>,
     identity_provider: Arc<OnceLock<Arc<IdentityProvider>>>,
 }
 
@@ -105,6 +109,7 @@ impl AgentFacts {
             sources: Arc::new(sources),
             checkpoint_problems: Arc::default(),
             xds: Arc::default(),
+            probe_demand: Arc::default(),
             identity_provider: Arc::default(),
         }
     }
@@ -197,6 +202,12 @@ impl AgentFacts {
     /// For how long failures are in doubt at the most, where they wait for an anchor or an agent elsewhere.
     pub(crate) fn longest_doubt(&self) -> Duration {
         if self.sources.outlook.anchored() { LONGEST_DOUBT } else { Duration::ZERO }
+    }
+
+    /// How long the probes of a service can wait for other probes.
+    pub(crate) fn probe_delay(&self, service: &Service) -> ProbeDelay {
+        let view = self.sources.group.view().borrow().clone();
+        self.probe_demand.delay(self.sources.config.probe.scheduler(), &view, service)
     }
 
     /// What came of the questions to Prometheus.

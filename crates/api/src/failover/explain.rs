@@ -1,7 +1,7 @@
 //! ExplainService: the reasoning of the last decision, as the core tells it.
 
 use holdfast_audit::{AuditLog, Filter, Query, ScanOrder, StoreError};
-use holdfast_state::analysis::explain::{explain, predicted_recovery, steering};
+use holdfast_state::analysis::explain::{explain, predicted_outage_recovery, steering};
 use holdfast_state::analysis::history::recount;
 use holdfast_state::audit::chain::Record;
 use holdfast_types::ServiceId;
@@ -10,6 +10,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::explain_service_server::ExplainService;
 use tonic::{Request, Response, Status};
 
+use crate::recovery::recovery_time::site_outage;
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
@@ -81,7 +82,8 @@ impl ExplainService for Explain {
         }
         if let Some(status) = view.services.get(&id) {
             let times = self.0.deps.facts.group_times();
-            reason.children.push(predicted_recovery(status, times, now));
+            let outage = site_outage(&self.0, &view, &status.spec);
+            reason.children.push(predicted_outage_recovery(status, times, outage, now));
             reason.children.extend(holdfast_state::analysis::explain::by_region(status));
         }
         reason.children.extend(steering(&view, &id, client.as_ref()));

@@ -2,7 +2,7 @@
 //!
 //! The prediction needs this agent's election timeouts, which are not in the log. So the API judges it, and not `apply`.
 
-use holdfast_failover::recovery_time::{Shortfall, shortfall};
+use holdfast_failover::recovery_time::{Shortfall, SiteOutage, shortfall};
 use holdfast_state::{Rejection, View};
 use holdfast_types::spec::{Service, SpecError, Tier};
 
@@ -15,9 +15,26 @@ fn missed(context: &Context, view: &View, service: &Service) -> Option<Shortfall
     shortfall(service, view.settings.ttl_floor, context.deps.facts.group_times())
 }
 
+/// Returns what a site outage adds to the recovery of a service.
+pub(crate) fn site_outage(context: &Context, view: &View, service: &Service) -> SiteOutage {
+    let facts = &context.deps.facts;
+    let takeover = view.settings.warm_up.max(facts.silent_after());
+    SiteOutage { probes: facts.probe_delay(service), takeover }
+}
+
+/// This depends on other services and on the agent's configuration, so it is never a reason to refuse.
+fn missed_at_probe_limit(context: &Context, view: &View, service: &Service) -> Option<Shortfall> {
+    service.context.objectives.rto?;
+    let outage = site_outage(context, view, service);
+    outage.probes.limit?;
+    outage.shortfall(service, view.settings.ttl_floor, context.deps.facts.group_times())
+}
+
 /// The arithmetic by which a service misses its objective; empty if it does not.
 pub(crate) fn arithmetic(context: &Context, service: &Service) -> String {
-    let missed = missed(context, &context.latest(), service);
+    let view = context.latest();
+    let missed = missed(context, &view, service);
+    let missed = missed.or_else(|| missed_at_probe_limit(context, &view, service));
     missed.map(|missed| missed.to_string()).unwrap_or_default()
 }
 

@@ -26,7 +26,7 @@ pub use abstentions::{
 };
 pub use checks::{FailingCheck, failing_checks};
 pub use orders::forced_by;
-pub use recovery::predicted_recovery;
+pub use recovery::{predicted_outage_recovery, predicted_recovery};
 pub use reroutes::by_region;
 pub use steering::steering;
 

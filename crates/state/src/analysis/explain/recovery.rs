@@ -6,7 +6,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use holdfast_failover::recovery_time::{GroupTimes, Part, Recovery, Term, predict};
+use holdfast_failover::recovery_time::{GroupTimes, Part, Recovery, SiteOutage, Term, predict};
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::time::{Timestamp, spelled};
 
@@ -14,10 +14,31 @@ use super::Reason;
 
 /// Predicts how long clients would be without the service if its served endpoints died at `now`.
 pub fn predicted_recovery(status: &ServiceStatus, group: GroupTimes, now: Timestamp) -> Reason {
-    let recovery = predict(&status.spec, status.ttl.longest_at(now), group);
+    describe(&predict(&status.spec, status.ttl.longest_at(now), group), group)
+}
+
+/// Predicts the same for a site outage, and names the limit that would delay detection.
+pub fn predicted_outage_recovery(
+    status: &ServiceStatus,
+    group: GroupTimes,
+    outage: SiteOutage,
+    now: Timestamp,
+) -> Reason {
+    let recovery = outage.predict(&status.spec, status.ttl.longest_at(now), group);
+    let mut reason = describe(&recovery, group);
+    if let Some(limit) = outage.probes.limit {
+        let wait = spelled(outage.probes.per_round);
+        reason.text += &format!(
+            "; if all endpoints hang at once, each probe waits up to {wait} for a slot: raise {limit}"
+        );
+    }
+    reason
+}
+
+fn describe(recovery: &Recovery, group: GroupTimes) -> Reason {
     let (total, longest) = (recovery.total(), recovery.dominant());
     let part = |(part, term): (Part, &Term)| {
-        let text = format!("{}: {}{}", part.label(), in_words(term), why(part, &recovery));
+        let text = format!("{}: {}{}", part.label(), in_words(term), why(part, recovery));
         Reason::new("recovery_part", part.label(), text)
             .fact("worst_ms", term.worst.as_millis())
             .fact("median_ms", term.median.as_millis())

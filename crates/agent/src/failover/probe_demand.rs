@@ -1,0 +1,47 @@
+//! Caches what the declared services ask of this agent's probe limits.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use holdfast_failover::recovery_time::ProbeDelay;
+use holdfast_probe::{ProbeDemand, SchedulerConfig};
+use holdfast_state::View;
+use holdfast_types::spec::Service;
+use tokio::time::Instant;
+
+/// Counting reads every service, and `apply` asks once for each, so a count is reused this long.
+const MAX_AGE: Duration = Duration::from_secs(1);
+/// A count is repeated sooner once the services have grown by one part in this many.
+const GROWTH: usize = 8;
+
+/// The latest count.
+#[derive(Debug, Default)]
+pub(crate) struct DemandCache(Mutex<Option<Count>>);
+
+#[derive(Debug)]
+struct Count {
+    at: Instant,
+    services: usize,
+    demand: ProbeDemand,
+}
+
+impl DemandCache {
+    /// Returns how long the probes of a service can wait for those of all services in `view`.
+    pub(crate) fn delay(
+        &self,
+        config: SchedulerConfig,
+        view: &View,
+        service: &Service,
+    ) -> ProbeDelay {
+        let services = view.services.len();
+        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.take_if(|count| {
+            count.at.elapsed() >= MAX_AGE || services > count.services + count.services / GROWTH
+        });
+        let count = latest.get_or_insert_with(|| {
+            let demand = ProbeDemand::of(config, view.services.values().map(|it| &*it.spec));
+            Count { at: Instant::now(), services, demand }
+        });
+        count.demand.delay(service)
+    }
+}
