@@ -99,6 +99,11 @@ impl Booted {
         run(&mut command)?.ok().with_context(|| format!("{command:?}"))
     }
 
+    /// Runs a shell script there. Returns standard output and standard error together.
+    pub fn sh(&self, script: &str) -> Result<String> {
+        self.run("bash", ["-euc", &format!("exec 2>&1\n{script}")])
+    }
+
     /// A file or directory of it, as seen from here.
     pub fn path(&self, place: &str) -> PathBuf {
         Path::new("/proc").join(&self.init).join("root").join(place.trim_start_matches('/'))

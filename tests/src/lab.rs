@@ -15,7 +15,7 @@ use anyhow::{Context as _, Result, bail};
 use rustix::fd::AsFd as _;
 use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
-use crate::process::must;
+use crate::process::{must, run};
 
 const PREFIX: &str = "hftest";
 /// Numbers the labs of this process.
@@ -69,6 +69,12 @@ impl Lab {
     pub fn port_of(&self, address: Ipv4Addr) -> Result<String> {
         let place = self.hosts.iter().position(|host| host.address == address);
         Ok(format!("p{}", place.with_context(|| format!("no host at {address}"))? + 1))
+    }
+
+    /// The host with this address.
+    pub fn host_at(&self, address: Ipv4Addr) -> Result<&Host> {
+        let host = self.hosts.iter().find(|host| host.address == address);
+        host.with_context(|| format!("no host at {address}"))
     }
 
     /// Adds a host.
@@ -133,20 +139,7 @@ impl Lab {
             "table bridge cuts\ndelete table bridge cuts\ntable bridge cuts {{\n chain forward {{\n  \
              type filter hook forward priority 0; policy accept;\n{rules} }}\n}}\n"
         );
-        let mut file = tempfile::NamedTempFile::new()?;
-        std::io::Write::write_all(&mut file, table.as_bytes())?;
-        must(
-            "ip",
-            [
-                "netns".as_ref(),
-                "exec".as_ref(),
-                self.bridge().as_ref(),
-                "nft".as_ref(),
-                "-f".as_ref(),
-                file.path().as_os_str(),
-            ],
-        )?;
-        Ok(())
+        self.switch().nft(&table)
     }
 }
 
@@ -194,6 +187,13 @@ impl Host {
             command.env_remove(name).env_remove(name.to_lowercase());
         }
         command
+    }
+
+    /// Applies an nftables script in one transaction.
+    pub fn nft(&self, script: &str) -> Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(file.path(), script)?;
+        run(self.command("nft").arg("-f").arg(file.path()))?.ok().map(drop)
     }
 
     /// Gives the host another address in place of its own.

@@ -8,6 +8,7 @@
 //!   booted: a host with Debian's systemd and packages  load: clients that miss no answer
 //!   site: a web server whose manners a file decides  resolver: unbound, told where the zone is
 //!   database: PostgreSQL under `holdfast guard`
+//!   net: dropped packets, narrow links and distance
 //!   ear: a receiver of notifications, which keeps what arrives
 //!   recursor: unbound, BIND and Knot Resolver, which find the zone from a root down
 //! epilogue: audit verified on every node, equal heads, states and epochs, and the shared invariants
@@ -32,6 +33,8 @@ pub mod lab;
 pub mod load;
 pub mod machine;
 pub mod manifest;
+pub mod net;
+pub mod package;
 pub mod places;
 pub mod poll;
 pub mod primary;

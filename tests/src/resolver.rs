@@ -12,7 +12,8 @@ use crate::manifest::ZONE;
 use crate::poll;
 use crate::process::{Process, must};
 
-const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 5);
+/// Where the resolver listens.
+pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 5);
 const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// A running unbound.

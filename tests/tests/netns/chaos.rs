@@ -8,7 +8,6 @@
 
 mod far;
 mod nemesis;
-mod net;
 mod plan;
 mod speeds;
 mod stage;

@@ -1,17 +1,16 @@
 //! The Debian package and the archive, as whoever installs them meets them: on a machine with systemd and dpkg.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_tests::booted::Booted;
 use holdfast_tests::guide::Guide;
 use holdfast_tests::lab::{Host, Lab};
+use holdfast_tests::package::pack;
 use holdfast_tests::process::run;
 use holdfast_tests::scenario::NAME;
-use holdfast_tests::{binary, load, manifest, poll, workspace};
+use holdfast_tests::{load, manifest, poll};
 
 const INSTALL: Guide = Guide(include_str!("../../../docs/guides/install.md"));
 const HOOKS: Guide = Guide(include_str!("../../../docs/guides/write-a-hook.md"));
@@ -23,15 +22,6 @@ const ANSWER: Ipv4Addr = Ipv4Addr::new(192, 0, 2, 1);
 /// Where the example's agent answers DNS, and commands.
 const DNS: &str = "127.0.0.1:5300";
 const API: [&str; 3] = ["--plaintext", "--endpoint", "127.0.0.1:7444"];
-
-/// The package and the archive of the binary under test.
-fn pack(dir: &Path) -> Result<[PathBuf; 2]> {
-    let mut command = Command::new(workspace().join("deploy/package"));
-    command.arg("--binary").arg(binary::holdfast()?).arg("--output").arg(dir);
-    let paths = run(&mut command)?.ok()?;
-    let paths: Vec<PathBuf> = paths.lines().map(PathBuf::from).collect();
-    paths.try_into().map_err(|paths| anyhow::anyhow!("a package and an archive, not {paths:?}"))
-}
 
 fn main_process(machine: &Booted) -> Result<String> {
     machine.run("systemctl", ["show", "--property=MainPID,NRestarts,ActiveState", "holdfast"])

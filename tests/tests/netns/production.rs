@@ -9,9 +9,10 @@ use anyhow::{Context as _, Result, ensure};
 use holdfast_tests::booted::Booted;
 use holdfast_tests::guide::{Guide, LIMIT, shell_blocks};
 use holdfast_tests::lab::{Host, Lab};
+use holdfast_tests::package::{pack, token_in};
 use holdfast_tests::process::run;
 use holdfast_tests::site::Site;
-use holdfast_tests::{binary, poll, workspace};
+use holdfast_tests::{binary, poll};
 
 use crate::guide::{RESOLVER, serve_parent, start_resolver};
 
@@ -37,10 +38,7 @@ impl Server {
 
     /// Returns standard output and standard error together.
     fn sh(&self, script: &str) -> Result<String> {
-        let output =
-            run(self.machine.command("bash").args(["-euc", &format!("exec 2>&1\n{script}")]))?;
-        ensure!(output.code == 0, "{script}\nexits with {}: {output:?}", output.code);
-        output.ok()
+        self.machine.sh(script)
     }
 
     fn refuses(&self, command: &str, reason: &str) -> Result<()> {
@@ -62,11 +60,6 @@ impl Server {
     }
 }
 
-fn token_in(output: &str) -> Result<String> {
-    let token = output.split_whitespace().find(|word| word.starts_with("hfj2."));
-    Ok(token.with_context(|| format!("no token in {output}"))?.to_owned())
-}
-
 #[test]
 fn three_empty_hosts_reach_a_failover_that_unbound_follows_in_six_commands() -> Result<()> {
     let blocks = shell_blocks(PAGE.0.lines());
@@ -74,15 +67,12 @@ fn three_empty_hosts_reach_a_failover_that_unbound_follows_in_six_commands() -> 
     ensure!(commands.filter(|line| line.starts_with("holdfast ")).count() <= 6);
     let dir = tempfile::Builder::new().prefix("holdfast-e2e-").tempdir()?;
     let mut lab = Lab::new()?;
-    let mut pack = Command::new(workspace().join("deploy/package"));
-    pack.arg("--binary").arg(binary::holdfast()?).arg("--output").arg(dir.path());
-    let packed = run(&mut pack)?.ok()?;
-    let package = Path::new(packed.lines().next().context("a package")?);
+    let [package, _] = pack(dir.path())?;
     let [install] = PAGE.steps(1)?;
     let mut installed = |number| {
         let server = Server::boot(&mut lab, number, dir.path())?;
         let name = package.file_name().context("a file")?;
-        std::fs::copy(package, server.machine.path("/root").join(name))?;
+        std::fs::copy(&package, server.machine.path("/root").join(name))?;
         ensure!(server.sh(&install)?.contains("holdfast init"), "the package names the next step");
         anyhow::Ok(server)
     };

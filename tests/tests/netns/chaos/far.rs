@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
 use holdfast_tests::manifest::Service;
+use holdfast_tests::net::{DelayLine, Drops};
 use holdfast_tests::scenario::logs;
 use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, poll, regions};
 
-use super::net::{DelayLine, Drops};
 use super::stage::{LIMIT, REGIONS};
 
 const ROUND_TRIP: Duration = Duration::from_millis(650);

@@ -9,12 +9,12 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use holdfast_check::{DnsOutcome, FaultSpan, GLOBAL, HistoryLine, Micros, MoveCount};
 use holdfast_record::Recorder;
+use holdfast_tests::net::{self, DelayLine, Drops, between, flow};
 use holdfast_tests::poll;
 use holdfast_tests::process::must;
 use holdfast_tests::site::Manners;
 use tokio::time::Instant;
 
-use super::net::{self, DelayLine, Drops, between, flow};
 use super::plan::{Fault, Kind, Plan};
 use super::stage::{LIMIT, REGIONS, Stage, VOTERS, WITNESS, key_of};
 use crate::disks::SmallDisk;
@@ -245,7 +245,7 @@ impl<'a> Nemesis<'a> {
 
     fn cut(&mut self, region: &str) -> Result<FaultSpan> {
         let inside = self.stage.scene.places_in(region);
-        let drops = Drops::at_bridge(&self.stage.scene, &self.around(region))?;
+        let drops = Drops::at_bridge(&self.stage.scene.lab, &self.around(region))?;
         // A packet that has passed the bridge may still be on its way through its agent.
         poll::pause(FLAP);
         let from = self.recorder.now();
@@ -269,7 +269,7 @@ impl<'a> Nemesis<'a> {
     }
 
     fn drop_packets(&self, matches: &[String], apart: &[usize]) -> Result<FaultSpan> {
-        let drops = Drops::at_bridge(&self.stage.scene, matches)?;
+        let drops = Drops::at_bridge(&self.stage.scene.lab, matches)?;
         self.hold(&REGIONS)?;
         let evidence = counted(drops.lift()?, "packets dropped");
         Ok(FaultSpan { apart: self.names(apart), evidence, ..FaultSpan::default() })
@@ -278,7 +278,7 @@ impl<'a> Nemesis<'a> {
     fn flap(&self, region: &str) -> Result<FaultSpan> {
         let mut dropped = 0;
         for _ in 0..FLAPS {
-            let drops = Drops::at_bridge(&self.stage.scene, &self.around(region))?;
+            let drops = Drops::at_bridge(&self.stage.scene.lab, &self.around(region))?;
             poll::pause(2 * FLAP);
             dropped += drops.lift()?;
             poll::pause(FLAP);

@@ -11,13 +11,13 @@ use hickory_proto::op::Query;
 use hickory_proto::rr::{Name, RData, RecordType};
 use holdfast_check::GLOBAL;
 use holdfast_tests::manifest::{Service, ZONE};
+use holdfast_tests::net::{DelayLine, Drops, narrow, widen};
 use holdfast_tests::regions::{self, service_in, zone_of};
 use holdfast_tests::scenario::logs;
 use holdfast_tests::site::HTTP;
 use holdfast_tests::{Scene, dns, poll};
 use tokio::time::Instant;
 
-use super::net::{DelayLine, Drops, narrow, widen};
 use super::setting;
 use super::stage::{FREELY, LIMIT, REGIONS, check_at_rest};
 
