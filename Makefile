@@ -1,5 +1,5 @@
 # Common development tasks. docs/testing.md describes the scripts behind them.
-.PHONY: help build demo fmt lint test setup e2e sim fuzz defects book package ci ci-long
+.PHONY: help build demo fmt lint test setup e2e gameday sim fuzz defects book package ci ci-long
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  %-8s %s\n", $$1, $$2 }' Makefile
@@ -24,6 +24,9 @@ setup: ## Install the servers and tools for end-to-end tests (root, Debian)
 
 e2e: build ## Run end-to-end tests, after `make setup` (root; ARGS=FILTER)
 	tests/e2e $(ARGS)
+
+gameday: build ## Inject faults into the reference deployment, after `make setup` (root)
+	tests/gameday/run $(ARGS)
 
 sim: ## Simulate a cluster under faults (default: ARGS='--seeds 20')
 	cargo run -p holdfast-sim -- run $(or $(ARGS),--seeds 20)

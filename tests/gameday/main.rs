@@ -1,0 +1,79 @@
+//! The game day: seeded faults on the reference deployment, judged from outside (docs/testing.md).
+//!
+//! | module | job |
+//! |---|---|
+//! | `deployment` | hosts, agents, nginx and services, all with default settings |
+//! | `faults` | what goes wrong, and when |
+//! | `trial` | a group of services with its fault and prediction |
+//! | `observe` | what DNS clients, HTTP clients and the alert receiver see |
+//! | `claims` | what Holdfast reports: `status`, predictions and drills |
+//! | `judge` | the rules that compare faults, observations and claims |
+//! | `day`, `bench` | the test and the benchmark |
+
+mod bench;
+mod claims;
+mod day;
+mod deployment;
+mod faults;
+mod judge;
+mod observe;
+mod parallel;
+mod trial;
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use clap::Parser;
+use holdfast_tests::package::pack;
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+use crate::deployment::Setup;
+
+/// Injects faults into a cluster with default settings, and checks what its users see.
+#[derive(Debug, Parser)]
+#[command(bin_name = "tests/gameday/run", args_conflicts_with_subcommands = true)]
+struct Args {
+    /// Debian package to install [default: one made of $HOLDFAST_BIN, or of the latest build].
+    #[arg(long, global = true, value_name = "FILE")]
+    package: Option<PathBuf>,
+    /// Seed for the faults and their times.
+    #[arg(long, global = true, default_value_t = 1)]
+    seed: u64,
+    /// Round-trip time between regions.
+    #[arg(long, global = true, value_name = "MILLISECONDS")]
+    round_trip: Option<u64>,
+    #[command(flatten)]
+    day: day::Options,
+    #[command(subcommand)]
+    command: Option<Command>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Command {
+    /// Measure the time from a fault until every agent has the new answer.
+    Bench(bench::Options),
+}
+
+fn main() -> Result<()> {
+    let args = Args::parse();
+    // nginx and gdnsd inherit this limit, and need a descriptor for every probe.
+    let maximum = getrlimit(Resource::Nofile).maximum;
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
+
+    let dir = tempfile::tempdir()?;
+    let package = match args.package {
+        Some(file) => file,
+        None => pack(dir.path()).map(|[package, _archive]| package)?,
+    };
+    let setup = Setup { package, round_trip: args.round_trip.map(Duration::from_millis) };
+    let mut random = StdRng::seed_from_u64(args.seed);
+    println!("seed {}", args.seed);
+    let result = match &args.command {
+        None => day::run(&setup, &args.day, &mut random),
+        Some(Command::Bench(options)) => bench::run(&setup, options, &mut random),
+    };
+    result.with_context(|| format!("the run with --seed {} failed", args.seed))
+}
