@@ -10,9 +10,11 @@ use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::Selection;
+use holdfast_failover::decision::{self, Selection};
+use holdfast_failover::host_names::Hosts;
+use holdfast_failover::status::ServiceStatus;
 use holdfast_types::id::{AgentId, Epoch, ServiceId};
-use holdfast_types::spec::Address;
+use holdfast_types::spec::{Address, AddressFamily};
 
 use super::{Property, Violation, broken};
 use crate::view::View;
@@ -35,7 +37,7 @@ pub struct Observed {
 /// Committed selections, and the epoch that each server's answers have reached.
 #[derive(Debug, Default)]
 pub struct Served {
-    /// The selection of each epoch, and after it the routes of regions.
+    /// The selections of each epoch, with and without their host names flattened.
     committed: BTreeMap<ServiceId, BTreeMap<Epoch, Vec<Selection>>>,
     applied: BTreeMap<(AgentId, ServiceId), Epoch>,
     answered: BTreeMap<(AgentId, ServiceId), Epoch>,
@@ -46,13 +48,16 @@ impl Served {
     pub fn commit(&mut self, node: AgentId, view: &View) {
         for (id, status) in view.services.iter() {
             let epochs = self.committed.entry(id.clone()).or_default();
-            epochs.entry(status.epoch).or_insert_with(|| {
-                let usual = &*status.selection;
-                let routes = status.rerouting.routes.values();
-                let routes =
-                    routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
-                core::iter::once(usual.clone()).chain(routes).collect()
-            });
+            let selections =
+                epochs.entry(status.epoch).or_insert_with(|| selections_of(status).collect());
+            // The addresses of host names can change within an epoch.
+            if !status.hosts.0.is_empty() {
+                for selection in selections_of(status).map(|it| flattened(it, &status.hosts)) {
+                    if !selections.contains(&selection) {
+                        selections.push(selection);
+                    }
+                }
+            }
             self.applied.insert((node, id.clone()), status.epoch);
         }
     }
@@ -75,6 +80,28 @@ impl Served {
             )),
         }
     }
+}
+
+/// Returns the selection of a service, and after it the routes of regions.
+fn selections_of(status: &ServiceStatus) -> impl Iterator<Item = Selection> {
+    let usual = &*status.selection;
+    let routes = status.rerouting.routes.values();
+    let routes = routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
+    core::iter::once(usual.clone()).chain(routes)
+}
+
+/// Replaces the host names of a selection by their committed addresses.
+fn flattened(selection: Selection, hosts: &Hosts) -> Selection {
+    let mut served = Vec::new();
+    for family in AddressFamily::ALL {
+        for one in selection.served_to(family, hosts) {
+            let ips = hosts.ips(&one.address).iter().filter(|ip| AddressFamily::of(**ip) == family);
+            served.extend(
+                ips.map(|ip| decision::Served { address: Address::Ip(*ip), ..one.clone() }),
+            );
+        }
+    }
+    Selection { served, ..selection }
 }
 
 /// Returns `true` if an answer can come from this selection.

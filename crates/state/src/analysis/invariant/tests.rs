@@ -252,6 +252,41 @@ fn s4_answers_are_committed_and_never_go_back() {
 }
 
 #[test]
+fn s4_a_host_name_is_answered_only_with_its_committed_addresses() {
+    let mut spec = service();
+    let replaced = spec.pools[0].endpoints[0].address.clone();
+    let standby = spec.pools[1].endpoints[0].address.clone();
+    spec.pools[0].endpoints[0].address = Address::Name("lb.example.org".parse().expect("a name"));
+    let commands = [
+        Command::RaiseLogicVersion { version: State::LOGIC_VERSION },
+        Command::ApplyZone { zone: zone(), if_revision: None },
+        Command::ApplyService { service: service(), if_revision: None },
+        Command::ApplyService { service: spec, if_revision: None },
+    ];
+    let mut state = State::new(GroupId(1));
+    for (index, command) in (1..).zip(commands) {
+        let entry = Entry {
+            at: Timestamp(index),
+            request_id: None,
+            actor: Actor::system(),
+            command,
+            digest: None,
+        };
+        state.apply(index, &entry).outcome.result.expect("it is valid");
+    }
+    let mut served = Served::default();
+    served.commit(AgentId(1), &state.view());
+    let answer = |address| Observed {
+        server: AgentId(1),
+        service: shop(),
+        addresses: vec![address],
+        refused: false,
+    };
+    assert_eq!(served.check(&answer(replaced)), Ok(()));
+    assert!(served.check(&answer(standby)).is_err());
+}
+
+#[test]
 fn s4_an_answer_ahead_of_its_server() {
     let history = history();
     let mut checker = Checker::new();

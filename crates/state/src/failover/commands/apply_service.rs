@@ -17,7 +17,9 @@ use holdfast_failover::reroute::Rerouting;
 use holdfast_failover::selection::Automatic;
 use holdfast_failover::ttl::{Ttl, calm_ttl};
 use holdfast_types::id::{CheckName, EndpointName, Epoch};
-use holdfast_types::logic_version::{CHECK_MARK_BY_INDEX, CNAME_FLATTENING, SEALING_KEEPS_CHECKS};
+use holdfast_types::logic_version::{
+    CHECK_MARK_BY_INDEX, CNAME_FLATTENING, NEW_NAMES_INHERIT, SEALING_KEEPS_CHECKS,
+};
 use holdfast_types::small_map::SmallMap;
 use holdfast_types::spec::{Check, Endpoint, Service};
 use holdfast_types::stored;
@@ -168,14 +170,14 @@ impl State {
         let mark = (self.data.logic_version >= CHECK_MARK_BY_INDEX).then_some(work.index);
         let is_alike = self.data.logic_version >= SEALING_KEEPS_CHECKS;
         let flattens = self.data.logic_version >= CNAME_FLATTENING;
-        self.change_service(&id, |state, _| {
+        self.change_service(&id, |state, data| {
             state.revision = work.index;
             if is_alike {
                 seal_alike(&mut state.spec, &spec);
             }
             fit_endpoints(state, &spec, at, mark);
             if flattens {
-                state.hosts.inherit(&state.selection.served, &spec);
+                inherit_addresses(state, &spec, *data.logic_version);
             }
             state.hosts.0.retain(|name, _| spec.host_names().any(|declared| declared == name));
             state.spec = spec;
@@ -184,6 +186,18 @@ impl State {
         self.fit_writer(work, &id, old.as_deref());
         self.evacuate_new_pools(work, &id, old.as_deref());
         work.touch(&id, Touch::Declared);
+    }
+}
+
+/// Gives new host names the addresses of the served endpoints that they replace.
+///
+/// A name that was declared before replaces nothing, even if it has never resolved.
+fn inherit_addresses(state: &mut ServiceState, spec: &Service, logic_version: u32) {
+    let unresolved = state.spec.host_names().filter(|name| !state.hosts.0.contains_key(*name));
+    let unresolved: BTreeSet<_> = unresolved.collect();
+    state.hosts.inherit(&state.selection.served, spec);
+    if logic_version >= NEW_NAMES_INHERIT {
+        state.hosts.0.retain(|name, _| !unresolved.contains(name));
     }
 }
 
