@@ -271,6 +271,7 @@ impl Slot {
         if !is_recent && !self.running && self.pacer().hurry().is_none() {
             (self.due, self.is_hinted) = (self.due.min(now), true);
             self.hinted_at = Some(Box::new(now));
+            self.sampler.note_hint();
         }
     }
 

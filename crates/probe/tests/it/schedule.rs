@@ -6,6 +6,7 @@ mod cut_off;
 mod drill;
 mod hanging;
 mod hints;
+mod intermittent;
 mod overdue;
 mod selection;
 mod sharing;
