@@ -54,8 +54,8 @@ pub(crate) struct SetArgs {
     /// Start a region's plan automatically only when most other regions see that region as down.
     #[arg(long, value_name = "BOOL")]
     evacuate_by_others: Option<bool>,
-    /// Exempt outages from `--max-moves` and `--max-removed-percent`: traffic leaves at once what all reporting
-    /// observers find down, if a healthy alternative exists.
+    /// Let traffic leave a failed pool for a healthy one regardless of `--max-moves`, `--max-removed-percent` and
+    /// `--panic-percent`.
     #[arg(long, value_name = "BOOL")]
     exempt_outages: Option<bool>,
 }
