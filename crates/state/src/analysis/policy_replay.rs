@@ -26,6 +26,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use holdfast_failover::decision::Cause;
 use holdfast_failover::overrides::Pause;
 use holdfast_failover::pauses::PausedPart;
 use holdfast_failover::placement::{GuidanceChange, SteerRequest};
@@ -152,7 +153,7 @@ impl PolicyReplay {
             self.replay_entry();
         }
         let is_foreign = record.service.as_ref().is_some_and(|id| *id != self.service.id);
-        if !is_foreign || uses_budget(&record.event) {
+        if !is_foreign || uses_budget(&record.event, self.group.settings()) {
             self.entry.push(record.clone());
         }
     }
@@ -206,7 +207,7 @@ impl PolicyReplay {
         let (foreign, own): (Vec<&Content>, Vec<&Content>) = records
             .iter()
             .partition(|record| record.service.as_ref().is_some_and(|other| *other != id));
-        // The group decides for services in the order of their ids.
+        // Within a tier, the group decides for services in the order of their ids.
         let earlier = foreign.iter().filter(|one| one.service.as_ref() < Some(&id)).count();
         self.group.pass_until(at);
         self.group.count_foreign_moves(earlier);
@@ -340,9 +341,10 @@ impl PolicyReplay {
 }
 
 /// Returns `true` if the event is a move that counts against the group's budget.
-fn uses_budget(event: &Event) -> bool {
+fn uses_budget(event: &Event, settings: &Settings) -> bool {
     matches!(event, Event::SelectionChanged { from, to, cause, .. }
-        if cause.is_automatic() && from.changes_pool(to))
+        if cause.is_automatic() && from.changes_pool(to)
+            && !(settings.exempt_outages && *cause == Cause::Failed))
 }
 
 /// Returns `true` if the resource is a window that changes answers.
@@ -368,6 +370,7 @@ fn set(settings: &Settings) -> Command {
         max_moves: Some(settings.max_moves),
         window: Some(settings.window),
         ttl_floor: Some(settings.ttl_floor),
+        exempt_outages: Some(settings.exempt_outages),
         // The brakes on removals count the endpoints of all services, and a replay has one.
         ..SettingsChange::default()
     })

@@ -108,6 +108,11 @@ fn an_unchanged_declaration_makes_the_recorded_moves() {
         if text.contains(" panic=") || text.contains(" max_removed=") {
             continue;
         }
+        // It knows neither the tiers of other services nor failure ratios.
+        let shares_a_budget = text.contains(" tier=") && text.contains("\nsettings max_moves=");
+        if shares_a_budget || text.contains(" max_failure=") {
+            continue;
+        }
         let name = path.file_stem().unwrap_or_default().to_string_lossy();
         let world = played(&text);
         for stored in world.state.snapshot().services.values() {

@@ -55,7 +55,9 @@ fn world(has_brakes: bool) -> World {
         ));
     }
     if has_brakes {
-        world.run("settings max_removed=10 panic=50 window=30s");
+        // Panic needs 20 endpoints.
+        world.run("service steady pools=\"eu(10): s1 s2 s3 s4 s5 s6 s7 s8 s9 s10 s11 s12\"");
+        world.run("settings max_removed=5 panic=25 window=30s");
     }
     world.run("report all *=up");
     world

@@ -191,6 +191,10 @@ impl Group {
         self.now = self.now.max(at);
     }
 
+    pub(super) fn settings(&self) -> &holdfast_types::spec::Settings {
+        &self.state.snapshot().settings
+    }
+
     /// Counts present moves of other services against the group's budget, if it has one.
     pub(super) fn count_foreign_moves(&mut self, count: usize) {
         if count > 0 && self.state.snapshot().settings.max_moves.is_some() {
