@@ -212,7 +212,7 @@ pub const SWEEPS: u32 = 18;
 pub const TEAM_OWNERSHIP: u32 = 18;
 /// Only failures count as flapping, and damping keeps at most half of the healthy endpoints out.
 pub const BOUNDED_DAMPING: u32 = 19;
-/// The cluster's budgets serve tiers in order.
+/// The cluster's budgets serve tiers in order, and a drill's result includes the wait for them.
 pub const BUDGETS_BY_TIER: u32 = 19;
 /// The setting `exempt_outages`.
 pub const EXEMPT_OUTAGES: u32 = 19;

@@ -83,7 +83,7 @@ impl ExplainService for Explain {
         if let Some(status) = view.services.get(&id) {
             let times = self.0.deps.facts.group_times();
             let outage = site_outage(&self.0, &view, &status.spec);
-            reason.children.push(predicted_outage_recovery(status, times, outage, now));
+            reason.children.push(predicted_outage_recovery(&view, status, times, outage, now));
             reason.children.extend(holdfast_state::analysis::explain::by_region(status));
         }
         reason.children.extend(steering(&view, &id, client.as_ref()));

@@ -1,7 +1,7 @@
 //! Failover: stores observations, derives verdicts (`verdicts`), and selects the endpoints to serve
 //! (`evaluate`).
 
-mod budgets;
+pub(crate) mod budgets;
 mod check_effects;
 pub(crate) mod commands;
 mod endpoint_roles;

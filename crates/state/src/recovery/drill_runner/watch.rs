@@ -3,15 +3,18 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use holdfast_failover::overrides::Order;
 use holdfast_failover::quorum::Verdict;
 use holdfast_ops::alert::{Alert, AlertFamily, AlertKey};
 use holdfast_ops::resource::{Drill, DrillSignals, Period, StepType};
 use holdfast_types::id::{AgentId, ServiceId};
+use holdfast_types::logic_version::BUDGETS_BY_TIER;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
+use crate::failover::budgets::outage_wait;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
 use crate::recovery::drill::{DrillOutcome, DrillRun, DrillStage, DrilledService};
@@ -52,7 +55,7 @@ fn ending_by(run: &PlanRun) -> Option<Ending> {
 }
 
 /// Compares a complete recovery with its targets.
-fn judged(run: &DrillRun) -> Ending {
+fn judged(run: &DrillRun, budget_wait: Duration) -> Ending {
     for (what, took, target) in
         [("recovery time", run.worst_recovery(), run.rto), ("lag", run.rpo, run.rpo_target)]
     {
@@ -61,10 +64,35 @@ fn judged(run: &DrillRun) -> Ending {
             return (DrillOutcome::Failed, note);
         }
     }
-    (DrillOutcome::Succeeded, String::new())
+    if budget_wait.is_zero() {
+        return (DrillOutcome::Succeeded, String::new());
+    }
+    let note = format!(
+        "a real outage would take {} longer because of max_moves; run `holdfast settings set --exempt-outages true`",
+        Period(budget_wait)
+    );
+    match run.worst_recovery().zip(run.rto) {
+        Some((took, rto)) if took + budget_wait > rto => (DrillOutcome::Failed, note),
+        _ => (DrillOutcome::Succeeded, note),
+    }
 }
 
 impl State {
+    /// Returns how long the group's budget would hold the failovers that a drill made at once.
+    ///
+    /// A drill uses no budget itself, because a real outage may need it.
+    fn budget_wait_of(&self, run: &DrillRun) -> Duration {
+        if self.data.logic_version < BUDGETS_BY_TIER {
+            return Duration::ZERO;
+        }
+        let failovers = run.services.keys().filter(|id| self.faults_move(id)).filter(|id| {
+            self.data.services.get(id).is_some_and(|service| {
+                service.guidance.fault.is_some() && service.automatic.detour.is_some()
+            })
+        });
+        outage_wait(&self.data.settings, failovers.count())
+    }
+
     /// Takes the running drill as far as it can go. Returns `true` if its stage has changed.
     pub(crate) fn advance_drill(&mut self, work: &mut ApplyContext<'_>) -> bool {
         let Some(stored) = self.data.drills.running().cloned() else { return false };
@@ -77,7 +105,7 @@ impl State {
             } else if self.is_complete(&run)
                 && self.data.at >= run.deadline().min(self.held_until(&run))
             {
-                let ending = judged(&run);
+                let ending = judged(&run, self.budget_wait_of(&run));
                 self.revert_drill(work, &mut run, ending);
             }
         } else {

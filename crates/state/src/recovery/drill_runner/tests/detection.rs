@@ -8,6 +8,7 @@ use holdfast_types::logic_version::DRILL_DETECTION;
 use holdfast_types::spec::{RegionRule, WithoutHeadroom};
 
 use super::*;
+use crate::analysis::explain::predicted_outage_recovery;
 
 impl World {
     /// A group whose observers probe `shop` and `cart`, and find all endpoints up.
@@ -113,6 +114,38 @@ fn clients_move_when_a_quorum_has_detected_the_fault_and_health_is_unchanged() {
         if let Event::AlertBegan { key, .. } = event {
             assert_eq!(*key, AlertKey::new("DrillRunning", "lose-eu"));
         }
+    }
+}
+
+#[test]
+fn drill_and_prediction_include_the_wait_for_a_budget_that_does_not_exempt_outages() {
+    for (is_exempt, outcome) in [(false, DrillOutcome::Failed), (true, DrillOutcome::Succeeded)] {
+        let mut drill = lose_eu();
+        drill["services"] = json!(["shop", "cart"]);
+        drill["rto"] = json!("5m");
+        let mut world = World::with_observers(drill);
+        world.must(Command::ChangeSettings(holdfast_types::spec::SettingsChange {
+            max_moves: Some(Some(1)),
+            window: Some(600 * SECOND),
+            exempt_outages: Some(is_exempt),
+            ..Default::default()
+        }));
+        let view = world.state.view();
+        let shop = view.services.get(&parsed("shop")).expect("declared");
+        let prediction = predicted_outage_recovery(
+            &view,
+            shop,
+            Default::default(),
+            Default::default(),
+            world.at,
+        );
+        assert_eq!(prediction.text.contains("by up to 10m00s"), !is_exempt, "{}", prediction.text);
+
+        world.start().expect("all is calm");
+        world.detect(&[1, 2], "shop");
+        world.detect(&[1, 2], "cart");
+        world.must(Command::RecordDrillSight { run: 1, sight: DrillSight::default() });
+        world.ends(outcome, if is_exempt { "" } else { "a real outage would take 10m" }, "e1");
     }
 }
 
