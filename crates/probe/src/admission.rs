@@ -147,11 +147,11 @@ impl<'a> Limits<'a> {
     }
 
     /// Waits for the slots of a first probe.
-    pub(crate) async fn acquire(&self, lane: Lane) -> Permits<'_> {
+    pub(crate) async fn acquire(&self, lane: Lane, queue: usize) -> Permits<'_> {
         let mut permits = Permits::new();
         for entry in self.each() {
             let Some((_, limit, count)) = entry else { continue };
-            limit.acquire(lane, count, &mut permits).await;
+            limit.acquire(lane, queue, count, &mut permits).await;
         }
         permits
     }

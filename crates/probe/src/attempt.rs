@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::admission::{Limits, Scope, Tenant};
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_of};
 use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
 use crate::metrics::Meters;
@@ -132,7 +132,7 @@ impl Attempt {
 
     /// Keeps its position in the queue however long it takes, so every target gets its turn.
     async fn wait_for_slots<'a>(&self, limits: &'a Limits<'_>, full: ProbeLimit) -> Permits<'a> {
-        let mut acquired = pin!(limits.acquire(self.lane));
+        let mut acquired = pin!(limits.acquire(self.lane, queue_of(self.spec.check.interval)));
         if let Ok(permits) = timeout_at(self.expires, &mut acquired).await {
             return permits;
         }

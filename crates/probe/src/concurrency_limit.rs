@@ -1,10 +1,14 @@
-//! A bound on open probes, served in order of arrival.
+//! A bound on open probes. Checks with short, usual and long intervals take turns, each in order
+//! of arrival.
 //!
 //! The default bounds are those of the machine: open files and local ports. When one fills up,
 //! overlapping probes are dropped first. Endpoints that are known to be slow or down cannot take
 //! the last slots, so they do not delay the probes of endpoints that answer.
 
-use tokio::sync::{Semaphore, SemaphorePermit};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, Semaphore, SemaphorePermit};
 
 /// What the last probe of a target says about the next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,6 +32,16 @@ impl Lane {
     }
 }
 
+/// The intervals at which the next queue begins.
+const QUEUE_BOUNDS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs(30)];
+/// Number of queues that take turns.
+pub(crate) const QUEUES: usize = QUEUE_BOUNDS.len() + 1;
+
+/// Returns the queue in which the probes of a check with this interval wait.
+pub(crate) fn queue_of(interval: Duration) -> usize {
+    QUEUE_BOUNDS.partition_point(|bound| *bound <= interval)
+}
+
 /// The slots that a probe holds until this is dropped.
 pub(crate) type Permits<'a> = Vec<SemaphorePermit<'a>>;
 
@@ -37,13 +51,19 @@ pub(crate) struct ConcurrencyLimit {
     size: usize,
     /// The free slots of each lane. A probe takes one of its own lane and of each quicker lane.
     lanes: [Semaphore; 3],
+    /// The queues of each lane. Only the first probe of each waits for the lane's slots.
+    queues: OnceLock<Box<[[Mutex<()>; QUEUES]; 3]>>,
 }
 
 impl ConcurrencyLimit {
     pub(crate) fn new(size: usize) -> Self {
         let size = size.clamp(1, Semaphore::MAX_PERMITS);
         let lanes = [Lane::Quick, Lane::Slow, Lane::Hanging];
-        Self { size, lanes: lanes.map(|lane| Semaphore::new(lane.share_of(size))) }
+        Self {
+            size,
+            lanes: lanes.map(|lane| Semaphore::new(lane.share_of(size))),
+            queues: OnceLock::new(),
+        }
     }
 
     pub(crate) fn size(&self) -> usize {
@@ -69,8 +89,16 @@ impl ConcurrencyLimit {
     }
 
     /// Waits for `count` slots, and adds them to `permits`.
-    pub(crate) async fn acquire<'a>(&'a self, lane: Lane, count: u32, permits: &mut Permits<'a>) {
-        for semaphore in self.semaphores(lane) {
+    pub(crate) async fn acquire<'a>(
+        &'a self,
+        lane: Lane,
+        queue: usize,
+        count: u32,
+        permits: &mut Permits<'a>,
+    ) {
+        let queues = self.queues.get_or_init(Box::default)[..=lane as usize].iter().rev();
+        for (semaphore, queues) in self.semaphores(lane).zip(queues) {
+            let _first_in_queue = queues[queue].lock().await;
             permits.push(semaphore.acquire_many(count).await.expect("it is never closed"));
         }
     }

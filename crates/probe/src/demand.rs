@@ -10,7 +10,7 @@ use holdfast_failover::recovery_time::{ProbeDelay, ProbeLimit};
 use holdfast_types::spec::{Address, Check, CheckKind, Service};
 
 use crate::admission::{AGENT_BURST, HOST_BURST, Tenant, namespace_share};
-use crate::concurrency_limit::Lane;
+use crate::concurrency_limit::{Lane, QUEUES, queue_of};
 use crate::descriptors::{Descriptors, sockets_per_probe};
 use crate::pacer::Pacing;
 use crate::scheduler::SchedulerConfig;
@@ -36,11 +36,13 @@ struct Load {
     longest_timeout: Duration,
     first_tenant: Option<Tenant>,
     is_shared: bool,
+    uses_queue: [bool; QUEUES],
 }
 
 impl Load {
     fn add(&mut self, tenant: Tenant, check: &Check, slots: usize) {
         self.slots += slots;
+        self.uses_queue[queue_of(check.interval)] = true;
         self.longest_timeout = self.longest_timeout.max(check.timeout);
         self.is_shared |= *self.first_tenant.get_or_insert(tenant) != tenant;
     }
@@ -52,7 +54,8 @@ impl Load {
         if self.slots * ROUND <= usable {
             return 0;
         }
-        u32::try_from(self.slots.div_ceil(usable)).unwrap_or(u32::MAX)
+        let queues = self.uses_queue.iter().filter(|used| **used).count();
+        u32::try_from((self.slots * queues).div_ceil(usable)).unwrap_or(u32::MAX)
     }
 }
 

@@ -2,9 +2,6 @@
 
 use super::*;
 
-/// Three probes, each behind 200 others that hold one of 14 slots for 5 s.
-const THREE_TURNS: Duration = Duration::from_secs(3 * 200_u64.div_ceil(14) * 5);
-
 /// 200 endpoints want 100 places of 16, beside the service of [`one`]. All work at first.
 async fn crowded(on_its_host: bool) -> Stage {
     crowded_by("default", on_its_host).await
@@ -82,15 +79,23 @@ async fn a_probe_without_a_place_names_the_limit() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_failure_is_found_in_its_turn_while_the_others_begin_to_hang() {
-    for (on_its_host, fault) in [(false, Does::Refuse), (true, Does::Hang)] {
-        for after in [0, 3, 8, 20, 45, 90] {
-            let stage = crowded(on_its_host).await;
-            sleep(after * SECOND).await;
-            stage.script.set("a", fault);
-            assert!(becomes(&stage, ObserverState::Down, THREE_TURNS).await, "after {after} s");
-            assert!(!becomes(&stage, ObserverState::Unknown, 30 * SECOND).await, "after {after} s");
-        }
+async fn a_failure_is_found_while_the_others_begin_to_hang() {
+    for after in [0, 3, 8, 20, 45, 90] {
+        let stage = crowded(false).await;
+        sleep(after * SECOND).await;
+        stage.script.set("a", Does::Refuse);
+        assert!(becomes(&stage, ObserverState::Down, 15 * SECOND).await, "after {after} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_more_that_hangs_is_found_down_and_stays_so() {
+    for after in [0, 3, 8, 20, 45, 90] {
+        let stage = crowded(true).await;
+        sleep(after * SECOND).await;
+        stage.script.set("a", Does::Hang);
+        assert!(becomes(&stage, ObserverState::Down, 20 * SECOND).await, "after {after} s");
+        assert!(!becomes(&stage, ObserverState::Unknown, 60 * SECOND).await, "after {after} s");
     }
 }
 
