@@ -43,7 +43,7 @@ pub(crate) struct Options {
     #[arg(long, value_delimiter = ',', default_value = "crash,black-hole,hang,503")]
     faults: Vec<Outage>,
     /// Services for each fault in `one`.
-    #[arg(long, default_value_t = 15, value_name = "COUNT")]
+    #[arg(long, default_value_t = 40, value_name = "COUNT")]
     samples: usize,
     /// Services in `many`.
     #[arg(long, default_value_t = 1000, value_name = "COUNT")]

@@ -171,7 +171,10 @@ impl Round {
             let last = self.row(answers, |_| true).times.last();
             for row in &mut self.rows {
                 row.gdnsd = last;
-                row.compare("gdnsd", last, 1.0);
+                match last {
+                    Some(_) => row.compare("gdnsd", last, 1.0),
+                    None => row.goals.push("gdnsd did not finish within --limit".to_owned()),
+                }
             }
         }
         self.rows
