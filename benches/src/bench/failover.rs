@@ -2,23 +2,19 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Result, bail};
 use clap::ValueEnum;
-use holdfast_wire::pb::v1 as pb;
-use serde_json::Value;
-use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::stage::{A, B, SERVICE, Stage, Trials, anywhere_within, watch};
 use crate::Setup;
-use crate::cluster::Shape;
 use crate::peer::Served;
 use crate::peer::gdnsd::{self, Failover};
 use crate::peer::zones::ZoneData;
 use crate::port;
 use crate::process::Process;
 use crate::report::{Bound, Report};
-use crate::spec::{self, Probing, ZONE};
+use crate::spec::{Probing, ZONE};
 use crate::stat::{Series, ms};
 use crate::wall::Anchor;
 
@@ -42,17 +38,6 @@ pub(crate) struct Args {
     /// Holdfast's gap between probes while an observer makes up its mind.
     #[arg(long, default_value = "100ms", value_parser = super::duration)]
     confirm: Duration,
-    /// Use the check that `holdfast service create` writes for this protocol.
-    #[arg(long, value_enum, conflicts_with_all = ["interval", "confirm", "peer"])]
-    created: Option<Created>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Created {
-    Http,
-    Tcp,
-    /// TCP with `--watch-connection`.
-    TcpWatched,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -64,11 +49,7 @@ enum Peer {
 pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
     let timeout = (args.interval / 2).min(SECOND);
     let probing = Probing { interval: args.interval, timeout, confirm: args.confirm, fall: FALL };
-    let (probing, check) = match args.created {
-        Some(created) => created_check(setup, created).await?,
-        None => (probing, spec::http(probing)),
-    };
-    let mut stage = Stage::with_check(setup, check, &Shape::three()).await?;
+    let mut stage = Stage::set(setup, probing).await?;
     let gdnsd = match args.peer {
         Some(Peer::Gdnsd) => Some(start_gdnsd(args, &stage).await?),
         None => None,
@@ -99,40 +80,7 @@ pub(crate) async fn run(args: &Args, setup: &Setup) -> Result<Report> {
         );
         stage.mend_a().await?;
     }
-    Ok(report(args, probing, &trials, peers))
-}
-
-/// Asks the measured binary for the check of a new service.
-async fn created_check(setup: &Setup, created: Created) -> Result<(Probing, pb::Check)> {
-    let options = match created {
-        Created::Http => "--check http",
-        Created::Tcp => "--check tcp",
-        Created::TcpWatched => "--check tcp --watch-connection",
-    };
-    let line =
-        format!("service create {SERVICE} --external --pool a={A}:80 {options} --dry-run -o json");
-    let done = Command::new(&setup.binary).args(line.split(' ')).output().await;
-    let done = done.with_context(|| format!("cannot run {}", setup.binary.display()))?;
-    ensure!(done.status.success(), "{line}: {}", String::from_utf8_lossy(&done.stderr));
-    let manifest: Value = serde_json::from_slice(&done.stdout)?;
-    let written = &manifest["spec"]["checks"][0];
-    let time = |key: &str| {
-        super::duration(written[key].as_str().unwrap_or_default()).map_err(anyhow::Error::msg)
-    };
-    let probing = Probing {
-        interval: time("interval")?,
-        timeout: time("timeout")?,
-        confirm: time("confirm")?,
-        fall: written["fall"].as_u64().context("the check has no fall")?.try_into()?,
-    };
-    let mut check = if created == Created::Http { spec::http(probing) } else { spec::tcp(probing) };
-    let watches = written["watch_connection"].as_bool().unwrap_or(false);
-    match &mut check.kind {
-        Some(pb::check::Kind::Http(http)) => http.watch_connection = watches,
-        Some(pb::check::Kind::Tcp(tcp)) => tcp.watch_connection = watches,
-        _ => {}
-    }
-    Ok((probing, check))
+    Ok(report(probing, &trials, peers))
 }
 
 async fn start_gdnsd(args: &Args, stage: &Stage) -> Result<(std::net::SocketAddr, Process)> {
@@ -149,7 +97,7 @@ async fn start_gdnsd(args: &Args, stage: &Stage) -> Result<(std::net::SocketAddr
     Ok((listen, process))
 }
 
-fn report(args: &Args, probing: Probing, trials: &Trials, peers: Vec<f64>) -> Report {
+fn report(probing: Probing, trials: &Trials, peers: Vec<f64>) -> Report {
     let mut report = Report::new("failover");
     report.number("interval_ms", ms(probing.interval));
     report.number("confirm_ms", ms(probing.confirm));
@@ -165,7 +113,7 @@ fn report(args: &Args, probing: Probing, trials: &Trials, peers: Vec<f64>) -> Re
         report.number("ratio", ratio);
         report.goal("median of every agent's answer over gdnsd's", Bound::AtMost(0.25), ratio);
     }
-    if probing.interval == SECOND || args.created.is_some() {
+    if probing.interval == SECOND {
         report.goal("p50, ms", Bound::AtMost(1000.0), every.median());
         report.goal("p99, ms", Bound::AtMost(1600.0), every.percentile(99.0));
     }

@@ -61,11 +61,7 @@ impl Stage {
 
     /// Like [`Self::set`], with agents of this shape.
     pub(crate) async fn with_shape(setup: &Setup, probing: Probing, shape: &Shape) -> Result<Self> {
-        Self::with_check(setup, spec::http(probing), shape).await
-    }
-
-    /// Like [`Self::with_shape`], with this check.
-    pub(crate) async fn with_check(setup: &Setup, check: pb::Check, shape: &Shape) -> Result<Self> {
+        let check = spec::http(probing);
         let port = port::common(&[A, B])?;
         let cluster = Cluster::start(setup, shape).await?;
         let a = site::start("site-a", &[(A, port).into()], cluster.dir()).await?;
