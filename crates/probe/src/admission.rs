@@ -11,6 +11,7 @@ use holdfast_failover::recovery_time::ProbeLimit;
 use tokio::time::Instant;
 
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits};
+use crate::congestion::Congestion;
 use crate::pacer::{Pacer, Pacing, Turn};
 
 /// Rounds that start at once at one host.
@@ -42,6 +43,7 @@ impl Tenant {
 pub(crate) struct Scope {
     name: ProbeLimit,
     pacer: Pacer,
+    pub(crate) congestion: Congestion,
     targets: AtomicUsize,
     limit: ConcurrencyLimit,
     first_tenant: OnceLock<Tenant>,
@@ -54,6 +56,7 @@ impl Scope {
         Self {
             name,
             pacer: Pacer::new(burst),
+            congestion: Congestion::new(burst),
             targets: AtomicUsize::new(0),
             limit: ConcurrencyLimit::new(size),
             first_tenant: OnceLock::new(),

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::admission::{Limits, Scope, Tenant};
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_of};
+use crate::cpu_starvation::Pace;
 use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
 use crate::metrics::Meters;
@@ -75,6 +76,8 @@ pub(crate) struct AttemptContext {
     /// Takes the rounds that still wait when their target's result expires, each at most once.
     pub(crate) expired: mpsc::UnboundedSender<(SlotId, ProbeLimit)>,
     pub(crate) meters: Meters,
+    /// Measures CPU starvation for the timeouts that drills inject.
+    pub(crate) pace: Arc<Pace>,
     /// Takes the targets that all observers should look at.
     pub(crate) overdue: ConfirmHandle,
 }
@@ -90,6 +93,8 @@ pub(crate) struct Attempt {
     pub(crate) pacing: Pacing,
     pub(crate) tenant: Tenant,
     pub(crate) lane: Lane,
+    /// True if the target's last probe failed.
+    pub(crate) is_failing: bool,
     pub(crate) host: Arc<Scope>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
@@ -146,8 +151,8 @@ impl Attempt {
         let mut open = vec![Box::pin(self.probe((0, self.plan.timeout), first, permits))];
         let mut last_start = first.at;
         let mut was_overdue = false;
+        let mut overdue = self.plan.overdue.map(|after| first.at + after);
         loop {
-            let overdue = self.plan.overdue.filter(|_| !was_overdue).map(|after| first.at + after);
             let joins = round.joins_at().filter(|_| was_overdue);
             // A probe that began late puts the next one off.
             let soonest = last_start + self.spec.check.confirm;
@@ -161,6 +166,10 @@ impl Attempt {
                     }
                 }
                 () = fairly_at(overdue) => {
+                    overdue = None;
+                    if self.backs_off() {
+                        continue;
+                    }
                     was_overdue = true;
                     self.means.sentinels.look();
                     if self.plan.hints {
@@ -168,7 +177,8 @@ impl Attempt {
                     }
                 }
                 () = at(joins) => {
-                    let Some(permits) = limits.try_acquire_spare().filter(|_| !self.is_removed()) else {
+                    let is_wanted = !self.is_removed() && !self.backs_off();
+                    let Some(permits) = limits.try_acquire_spare().filter(|_| is_wanted) else {
                         round.skip();
                         continue;
                     };
@@ -193,6 +203,12 @@ impl Attempt {
             delayed_by: None,
             replaced,
         }
+    }
+
+    /// Returns `true` if congestion explains a late answer, so that further probes would add to it.
+    fn backs_off(&self) -> bool {
+        !self.is_failing
+            && (self.host.congestion.is_congested() || self.means.agent.congestion.is_congested())
     }
 
     fn is_removed(&self) -> bool {
@@ -223,8 +239,14 @@ impl Attempt {
             abstained(AbstentionKind::Resources, "the probe panicked; see the agent's log")
         });
         self.means.meters.finished(kind, &sample);
+        if sample.finding == Finding::Pass
+            && self.plan.overdue.is_some_and(|it| sample.latency > it)
+        {
+            self.host.congestion.note_late_answer();
+            self.means.agent.congestion.note_late_answer();
+        }
         let sample = match &self.fault {
-            Some(fault) => Box::pin(fault.apply(sample, start, timeout)).await,
+            Some(fault) => Box::pin(fault.apply(sample, start, timeout, &self.means.pace)).await,
             None => sample,
         };
         drop(permits);

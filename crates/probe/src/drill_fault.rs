@@ -13,7 +13,7 @@
 //! A probe keeps its slots until the injected timeout, so limits delay a drill as they would a real
 //! outage. The lease runs on the monotonic clock, and ends without a leader.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use holdfast_failover::observation::{ObserverState, Target};
@@ -22,10 +22,12 @@ use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_failover::sampler::Sampler;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::Timestamp;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::Instant;
 
 use crate::attempt::Start;
+use crate::cpu_starvation::Pace;
 use crate::probe_queue::{ProbeQueue, Services, SlotId};
+use crate::prober::within;
 
 /// A fault as this observer applies it.
 #[derive(Debug, Clone, Copy)]
@@ -80,7 +82,13 @@ impl RoundFault {
     }
 
     /// Replaces a pass with a failure, which comes when the real one would.
-    pub(crate) async fn apply(&self, real: Sample, start: Start, timeout: Duration) -> Sample {
+    pub(crate) async fn apply(
+        &self,
+        real: Sample,
+        start: Start,
+        timeout: Duration,
+        pace: &Arc<Pace>,
+    ) -> Sample {
         let (kind, latency) = match self.lease.refuse {
             true => (FailureKind::Refused, real.latency),
             false => (FailureKind::Timeout, timeout),
@@ -89,7 +97,11 @@ impl RoundFault {
             return real;
         }
         self.replaced.get_or_init(|| (real, start));
-        sleep_until(start.at + latency).await;
+        if !self.lease.refuse {
+            // CPU starvation extends this deadline as it does a real one.
+            let remaining = timeout.saturating_sub(start.at.elapsed());
+            within(remaining, &pace.watch(), std::future::pending()).await;
+        }
         let failure = Failure::new(Phase::Connect, kind, "injected by a drill");
         Sample { finding: Finding::Fail(failure), latency, role: None }
     }

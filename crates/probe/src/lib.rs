@@ -24,6 +24,7 @@ mod batch;
 mod cadence;
 mod charset;
 mod concurrency_limit;
+mod congestion;
 mod connect;
 mod connection_pool;
 mod connection_watch;

@@ -253,7 +253,7 @@ impl NetProber {
 
 /// Runs a probe within its time limit, to which the time that this machine lost is added. `None`
 /// after the limit.
-async fn within(
+pub(crate) async fn within(
     limit: Duration,
     watch: &Watch,
     mut work: impl Future<Output = Step> + Unpin,

@@ -255,6 +255,7 @@ impl Scheduler {
                 sockets: self.sockets.clone(),
                 expired,
                 meters: metrics::Meters::default(),
+                pace: Arc::default(),
                 overdue: overdue.clone(),
             });
             if let Some(first) = views.next().await {
@@ -354,6 +355,7 @@ impl Scheduler {
                 pacing: slot.pacing(),
                 tenant: slot.tenant,
                 lane: slot.lane,
+                is_failing: slot.failed_at().is_some(),
                 host: slot.host.as_ref().expect("set when the target was added").scope(),
                 declared: Arc::downgrade(&slot.declared),
                 means: means.clone(),

@@ -366,7 +366,7 @@ impl Slot {
         self.outage.as_ref().map(|outage| outage.since)
     }
 
-    fn failed_at(&self) -> Option<Instant> {
+    pub(crate) fn failed_at(&self) -> Option<Instant> {
         self.outage.as_ref()?.failed_at
     }
 

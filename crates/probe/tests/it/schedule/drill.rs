@@ -111,3 +111,20 @@ async fn a_fault_causes_no_doubt_and_delays_no_other_service_at_its_address() {
     let probes = stage.script.probes_of("b");
     assert!(probes.len() >= 29 && probes.windows(2).all(|pair| pair[1] - pair[0] < ms(1100)));
 }
+
+#[tokio::test(start_paused = true)]
+async fn cpu_starvation_extends_an_injected_timeout() {
+    let time_to_detect = async |stall: Duration| {
+        let stage = settled(&[one()], SchedulerConfig::default()).await;
+        stage.view.send_replace(drilled(&[one()], 60 * SECOND, false));
+        stage.digest.suspected().await;
+        let start = Instant::now();
+        sleep(ms(100)).await;
+        tokio::time::advance(stall).await;
+        assert_eq!(stage.changes().await[0].drill_fault, Some(SINCE));
+        start.elapsed()
+    };
+    let usual = time_to_detect(Duration::ZERO).await;
+    let starved = time_to_detect(ms(200)).await;
+    assert!(starved >= usual + ms(150), "{starved:?}, usually {usual:?}");
+}

@@ -94,7 +94,8 @@ async fn one_more_that_hangs_is_found_down_and_stays_so() {
         let stage = crowded(true).await;
         sleep(after * SECOND).await;
         stage.script.set("a", Does::Hang);
-        assert!(becomes(&stage, ObserverState::Down, 20 * SECOND).await, "after {after} s");
+        // Each of three probes can wait out one 5 s timeout for its lane, and one for the limit.
+        assert!(becomes(&stage, ObserverState::Down, 30 * SECOND).await, "after {after} s");
         assert!(!becomes(&stage, ObserverState::Unknown, 60 * SECOND).await, "after {after} s");
     }
 }

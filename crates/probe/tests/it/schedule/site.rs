@@ -293,3 +293,19 @@ async fn no_observer_reports_a_restart_of_two_seconds() {
         }
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_server_that_slows_down_gets_few_extra_probes_and_its_failures_are_still_found() {
+    let site = Site::new(1000, 1);
+    let observers = site.observe().await;
+    observers.script(Script::forget);
+    observers.set_latency(ms(1200));
+    sleep(2 * SECOND).await;
+    observers.script(|script| script.set("e0", Does::Hang));
+    let (took, probes) = tokio::join!(observers.time_until(1, is_down), async {
+        sleep(8 * SECOND).await;
+        observers.0[0].script.count()
+    });
+    assert!(probes < 2000, "{probes} probes in one interval");
+    assert!(took <= site.prediction().0, "{took:?}");
+}
