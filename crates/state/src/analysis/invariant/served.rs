@@ -51,11 +51,11 @@ impl Served {
             let selections =
                 epochs.entry(status.epoch).or_insert_with(|| selections_of(status).collect());
             // The addresses of host names can change within an epoch.
-            if !status.hosts.0.is_empty() {
-                for selection in selections_of(status).map(|it| flattened(it, &status.hosts)) {
-                    if !selections.contains(&selection) {
-                        selections.push(selection);
-                    }
+            let with_names = (!status.hosts.0.is_empty()).then(|| selections_of(status));
+            for selection in with_names.into_iter().flatten() {
+                let selection = flattened(selection, &status.hosts);
+                if !selections.contains(&selection) {
+                    selections.push(selection);
                 }
             }
             self.applied.insert((node, id.clone()), status.epoch);
