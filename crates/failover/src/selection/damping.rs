@@ -2,7 +2,7 @@
 //!
 //! It keeps at most half of the healthy endpoints out, so that it cannot overload the rest.
 
-use holdfast_types::spec::{Endpoint, Policy, Pool};
+use holdfast_types::spec::{AddressFamily, Endpoint, Policy, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::selector::Selector;
@@ -17,7 +17,8 @@ impl Selector<'_> {
         automatic: &Automatic,
     ) -> Option<Timestamp> {
         let until = self.hold_down_end(endpoint)?;
-        let is_needed = self.inputs.guide.bounds_damping && self.damps_too_many(pool, automatic);
+        let is_needed =
+            self.inputs.guide.bounds_damping && self.damps_too_many(pool, endpoint, automatic);
         (!is_needed).then_some(until)
     }
 
@@ -35,12 +36,15 @@ impl Selector<'_> {
     /// Returns `true` if damping keeps more than half of a pool's healthy endpoints out.
     ///
     /// Where all pools serve, a pool of one endpoint is counted together with the others, or it
-    /// could never be damped.
-    fn damps_too_many(&self, pool: &Pool, automatic: &Automatic) -> bool {
+    /// could never be damped. Only endpoints with the address families of this one count.
+    fn damps_too_many(&self, pool: &Pool, endpoint: &Endpoint, automatic: &Automatic) -> bool {
         let spec = self.inputs.spec;
         let counts_all = spec.policy != Policy::Failover && pool.endpoints.len() == 1;
         let pools = spec.pools.iter().filter(|other| counts_all || other.name == pool.name);
-        let endpoints = pools.flat_map(|pool| &pool.endpoints);
+        let endpoints = pools.flat_map(|pool| &pool.endpoints).filter(|other| {
+            let mut families = AddressFamily::ALL.into_iter();
+            families.all(|it| !self.has(&endpoint.address, it) || self.has(&other.address, it))
+        });
         let healthy = endpoints.filter(|one| self.given_footing(&one.name).can_serve());
         let damped = healthy.clone().filter(|one| {
             automatic.admission.get(&one.name) == Some(&Admission::Out)
