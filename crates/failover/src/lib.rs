@@ -45,6 +45,7 @@ pub mod selection;
 pub mod service_sets;
 pub mod serving;
 pub mod shadow;
+pub mod site_loss;
 pub mod stagger;
 pub mod status;
 pub mod steer;

@@ -10,7 +10,7 @@ use holdfast_failover::decision::BlockReason;
 use holdfast_failover::removals::RemovalRoom;
 use holdfast_types::id::ServiceId;
 use holdfast_types::logic_version::BUDGETS_BY_TIER;
-use holdfast_types::spec::{Settings, Tier};
+use holdfast_types::spec::Tier;
 use holdfast_types::time::Timestamp;
 
 use crate::{ServiceState, State};
@@ -19,13 +19,6 @@ use crate::{ServiceState, State};
 const RESERVATION: Duration = Duration::from_secs(10);
 /// Time after which a service that left its turn to others tries again.
 const RETRY: Duration = Duration::from_secs(1);
-
-/// Returns how long the last of so many simultaneous failovers waits for an unused budget.
-pub(crate) fn outage_wait(settings: &Settings, failovers: usize) -> Duration {
-    let budget = settings.max_moves.filter(|_| !settings.exempt_outages);
-    let ahead = u32::try_from(failovers.saturating_sub(1)).unwrap_or(u32::MAX);
-    settings.window * budget.and_then(|budget| ahead.checked_div(budget)).unwrap_or(0)
-}
 
 /// The part of a budget that one service must leave to others.
 struct Reserved {

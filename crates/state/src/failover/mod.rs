@@ -1,7 +1,7 @@
 //! Failover: stores observations, derives verdicts (`verdicts`), and selects the endpoints to serve
 //! (`evaluate`).
 
-pub(crate) mod budgets;
+mod budgets;
 mod check_effects;
 pub(crate) mod commands;
 mod endpoint_roles;

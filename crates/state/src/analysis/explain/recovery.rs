@@ -5,15 +5,16 @@
 
 use alloc::format;
 use alloc::string::String;
+use alloc::vec::Vec;
 
 use holdfast_failover::recovery_time::{GroupTimes, Part, Recovery, SiteOutage, Term, predict};
+use holdfast_failover::site_loss::SiteLoss;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::id::RegionName;
-use holdfast_types::spec::Mode;
+use holdfast_types::spec::Pool;
 use holdfast_types::time::{Timestamp, spelled};
 
 use super::Reason;
-use crate::failover::budgets::outage_wait;
 use crate::view::View;
 
 /// Predicts how long clients would be without the service if its served endpoints died at `now`.
@@ -31,21 +32,29 @@ pub fn predicted_outage_recovery(
     now: Timestamp,
 ) -> Reason {
     let mut recovery = outage.predict(&status.spec, status.ttl.longest_at(now), group);
-    let site = serving_site(status);
-    let neighbours = view.services.values().filter(|it| site.is_some() && serving_site(it) == site);
-    let budget_wait = outage_wait(&view.settings, neighbours.count());
+    let served = status
+        .spec
+        .pools
+        .iter()
+        .filter(|pool| status.selection.served.iter().any(|one| one.pool == pool.name));
+    let losses: Vec<_> = served.map(|pool| loss_of(view, status, site(pool))).collect();
+    let budget_wait = losses.iter().map(|it| it.wait(&view.settings)).max().unwrap_or_default();
     let [_, commit, ..] = &mut recovery.terms;
     commit.worst += budget_wait;
     let remedy = if budget_wait.is_zero() || recovery.dominant() != Part::Commit {
         recovery.remedy()
     } else {
-        "`holdfast settings set --exempt-outages true`"
+        "the settings that `holdfast doctor` recommends"
     };
     let mut reason = describe(&recovery, group, remedy);
     if !budget_wait.is_zero() {
         let wait = spelled(budget_wait);
-        reason.text +=
-            &format!("; if its whole site fails, max_moves delays the commit by up to {wait}");
+        reason.text += &format!(
+            "; if its whole site fails, the cluster's limits delay the commit by up to {wait}"
+        );
+    }
+    if losses.iter().any(|loss| loss.panics(&view.settings)) {
+        reason.text += "; a site outage would reach panic_percent, which keeps dead endpoints in DNS indefinitely";
     }
     if let Some(limit) = outage.probes.limit {
         let wait = spelled(outage.probes.per_round);
@@ -56,13 +65,23 @@ pub fn predicted_outage_recovery(
     reason
 }
 
-/// Returns the region, or else the name, of the pool from which a service would fail over.
-fn serving_site(status: &ServiceStatus) -> Option<&str> {
-    let spec = &status.spec;
-    let can_fail_over = spec.failover.mode == Mode::Enforce && spec.pools.len() > 1;
-    let active = status.selection.active.as_ref().filter(|_| can_fail_over)?;
-    let pool = spec.pools.iter().find(|pool| pool.name == *active)?;
-    Some(pool.region.as_ref().map_or(active.as_str(), RegionName::as_str))
+/// Returns the region of a pool, or else its name.
+fn site(pool: &Pool) -> &str {
+    pool.region.as_ref().map_or(pool.name.as_str(), RegionName::as_str)
+}
+
+/// Returns the changes with which a service would compete if a site were lost.
+fn loss_of(view: &View, status: &ServiceStatus, lost: &str) -> SiteLoss {
+    let mut loss = SiteLoss::default();
+    for other in view.services.values().take_while(|_| !view.settings.exempt_outages) {
+        let active =
+            other.spec.pools.iter().find(|it| Some(&it.name) == other.selection.active.as_ref());
+        loss.add(&other.spec, active, |pool, _| site(pool) == lost);
+    }
+    match status.selection.active {
+        Some(_) => SiteLoss { removals: 0, ..loss },
+        None => SiteLoss { failovers: 0, ..loss },
+    }
 }
 
 fn describe(recovery: &Recovery, group: GroupTimes, remedy: &str) -> Reason {

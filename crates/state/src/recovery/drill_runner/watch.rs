@@ -3,18 +3,18 @@
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use core::time::Duration;
 
 use holdfast_failover::overrides::Order;
 use holdfast_failover::quorum::Verdict;
+use holdfast_failover::site_loss::SiteLoss;
 use holdfast_ops::alert::{Alert, AlertFamily, AlertKey};
 use holdfast_ops::resource::{Drill, DrillSignals, Period, StepType};
 use holdfast_types::id::{AgentId, ServiceId};
 use holdfast_types::logic_version::BUDGETS_BY_TIER;
+use holdfast_types::spec::Settings;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
-use crate::failover::budgets::outage_wait;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
 use crate::recovery::drill::{DrillOutcome, DrillRun, DrillStage, DrilledService};
@@ -55,7 +55,7 @@ fn ending_by(run: &PlanRun) -> Option<Ending> {
 }
 
 /// Compares a complete recovery with its targets.
-fn judged(run: &DrillRun, budget_wait: Duration) -> Ending {
+fn judged(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> Ending {
     for (what, took, target) in
         [("recovery time", run.worst_recovery(), run.rto), ("lag", run.rpo, run.rpo_target)]
     {
@@ -64,11 +64,16 @@ fn judged(run: &DrillRun, budget_wait: Duration) -> Ending {
             return (DrillOutcome::Failed, note);
         }
     }
+    if loss.panics(settings) {
+        let note = "a real outage would reach panic_percent and keep dead endpoints in DNS; run `holdfast doctor`";
+        return (DrillOutcome::Failed, note.into());
+    }
+    let budget_wait = loss.wait(settings);
     if budget_wait.is_zero() {
         return (DrillOutcome::Succeeded, String::new());
     }
     let note = format!(
-        "a real outage would take {} longer because of max_moves; run `holdfast settings set --exempt-outages true`",
+        "a real outage would take {} longer because of the cluster's limits; run `holdfast doctor`",
         Period(budget_wait)
     );
     match run.worst_recovery().zip(run.rto) {
@@ -78,19 +83,20 @@ fn judged(run: &DrillRun, budget_wait: Duration) -> Ending {
 }
 
 impl State {
-    /// Returns how long the group's budget would hold the failovers that a drill made at once.
+    /// Returns what a real outage like the drill's would ask of the group's limits.
     ///
     /// A drill uses no budget itself, because a real outage may need it.
-    fn budget_wait_of(&self, run: &DrillRun) -> Duration {
+    fn loss_of(&self, run: &DrillRun) -> SiteLoss {
+        let mut loss = SiteLoss::default();
         if self.data.logic_version < BUDGETS_BY_TIER {
-            return Duration::ZERO;
+            return loss;
         }
-        let failovers = run.services.keys().filter(|id| self.faults_move(id)).filter(|id| {
-            self.data.services.get(id).is_some_and(|service| {
-                service.guidance.fault.is_some() && service.automatic.detour.is_some()
-            })
-        });
-        outage_wait(&self.data.settings, failovers.count())
+        let moving = run.services.keys().filter(|id| self.faults_move(id));
+        for service in moving.filter_map(|id| self.data.services.get(id)) {
+            let active = service.automatic.active.as_ref().and_then(|it| service.pool_named(it));
+            loss.add(&service.spec, active, |_, endpoint| service.guidance.fails(&endpoint.name));
+        }
+        SiteLoss { endpoints: self.index.census.total.all, ..loss }
     }
 
     /// Takes the running drill as far as it can go. Returns `true` if its stage has changed.
@@ -105,7 +111,7 @@ impl State {
             } else if self.is_complete(&run)
                 && self.data.at >= run.deadline().min(self.held_until(&run))
             {
-                let ending = judged(&run, self.budget_wait_of(&run));
+                let ending = judged(&run, self.loss_of(&run), &self.data.settings);
                 self.revert_drill(work, &mut run, ending);
             }
         } else {

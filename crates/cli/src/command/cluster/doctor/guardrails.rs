@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_failover::removals::MIN_PANIC_ENDPOINTS;
 use holdfast_ops::resource::Verb;
-use holdfast_types::logic_version::EXEMPT_OUTAGES;
+use holdfast_types::logic_version::{EXEMPT_OUTAGES, EXPECTED_DOWNTIME};
 use holdfast_wire::pb::v1 as pb;
 
 use super::{Finding, Level};
@@ -18,7 +19,7 @@ const CHECK: &str = "guardrails";
 /// Reports what the limits would cost. A group without limits has no finding.
 pub(super) async fn judge(client: &mut Client, cluster: &pb::GetClusterResponse) -> Vec<Finding> {
     let settings = cluster.settings.unwrap_or_default();
-    if settings.max_moves.or(settings.max_removed_percent).is_none() {
+    if settings.max_moves.or(settings.max_removed_percent).or(settings.panic_percent).is_none() {
         return Vec::new();
     }
     if settings.exempt_outages {
@@ -41,6 +42,8 @@ struct Exposure<'a> {
     moves: BTreeMap<&'a str, usize>,
     /// Endpoints that would leave answers in which other sites remain, by site.
     removals: BTreeMap<&'a str, usize>,
+    /// Endpoints by site.
+    down: BTreeMap<&'a str, usize>,
     /// Endpoints of all services.
     endpoints: usize,
 }
@@ -48,6 +51,9 @@ struct Exposure<'a> {
 impl<'a> Exposure<'a> {
     fn add(&mut self, spec: &'a pb::Service, selection: &pb::Selection) {
         self.endpoints += spec.pools.iter().map(|pool| pool.endpoints.len()).sum::<usize>();
+        for pool in &spec.pools {
+            *self.down.entry(site(pool)).or_default() += pool.endpoints.len();
+        }
         if spec.failover.as_ref().is_some_and(|rules| rules.mode() != pb::Mode::Enforce) {
             return;
         }
@@ -79,6 +85,10 @@ fn findings(settings: &pb::Settings, version: u32, services: &[pb::ServiceEntry]
             exposure.add(spec, selection);
         }
     }
+    let next = |flag: &str| match version >= EXEMPT_OUTAGES {
+        true => "holdfast settings set --exempt-outages true".to_owned(),
+        false => format!("holdfast settings set {flag} none"),
+    };
     let delay = |flag: &str, budget: usize, sites: &BTreeMap<&str, usize>, change: &str| {
         let budget = budget.max(1);
         let (site, count) = sites.iter().max_by_key(|(_, count)| **count)?;
@@ -88,11 +98,7 @@ fn findings(settings: &pb::Settings, version: u32, services: &[pb::ServiceEntry]
             humanize::seconds(settings.window_ms),
             humanize::duration(settings.window_ms * windows as u64),
         );
-        let next = match version >= EXEMPT_OUTAGES {
-            true => "holdfast settings set --exempt-outages true".to_owned(),
-            false => format!("holdfast settings set {flag} none"),
-        };
-        (windows > 0).then(|| Finding::warning(CHECK, text, next))
+        (windows > 0).then(|| Finding::warning(CHECK, text, next(flag)))
     };
     let moves = settings.max_moves.and_then(|budget| {
         delay("--max-moves", budget as usize, &exposure.moves, "services must fail over")
@@ -101,7 +107,16 @@ fn findings(settings: &pb::Settings, version: u32, services: &[pb::ServiceEntry]
         let budget = exposure.endpoints * percent as usize / 100;
         delay("--max-removed-percent", budget, &exposure.removals, "endpoints must leave DNS")
     });
-    let delays = moves.into_iter().chain(removals).collect();
+    let can_panic = exposure.endpoints >= MIN_PANIC_ENDPOINTS || version < EXPECTED_DOWNTIME;
+    let panic = settings.panic_percent.filter(|_| can_panic).and_then(|percent| {
+        let site = exposure.removals.keys().max_by_key(|site| exposure.down[*site])?;
+        let share = exposure.down[site] * 100 / exposure.endpoints.max(1);
+        let text = format!(
+            "if {site} fails, {share}% of all endpoints are down; --panic-percent {percent} then keeps them in DNS indefinitely"
+        );
+        (share >= percent as usize).then(|| Finding::warning(CHECK, text, next("--panic-percent")))
+    });
+    let delays = panic.into_iter().chain(moves).chain(removals).collect();
     Finding::or_ok(delays, CHECK, "the loss of any one site fits the failover and removal limits")
 }
 
@@ -160,6 +175,15 @@ mod tests {
             only_finding(EXEMPT_OUTAGES - 1, entry("us", None), 100),
             Finding::warning(CHECK, text, "holdfast settings set --max-removed-percent none")
         );
+    }
+
+    #[test]
+    fn a_site_whose_loss_causes_a_panic_is_reported() {
+        for (percent, level) in [(50, Level::Warning), (51, Level::Ok)] {
+            let settings = pb::Settings { panic_percent: Some(percent), ..Default::default() };
+            let found = findings(&settings, EXEMPT_OUTAGES, &vec![entry("us", None); 10]);
+            assert_eq!(found[0].level, level, "{found:?}");
+        }
     }
 
     #[test]
