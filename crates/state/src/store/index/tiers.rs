@@ -4,7 +4,7 @@ use alloc::collections::BTreeMap;
 
 use holdfast_failover::decision::BlockReason;
 
-use crate::ServiceState;
+use crate::{EndpointState, ServiceState};
 
 /// The place of a service in the queue for a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -12,12 +12,21 @@ pub(super) struct QueuePlace {
     tier: u8,
     /// What keeps a failed endpoint in its answer, if anything does.
     waits_for: Option<BlockReason>,
+    /// `true` if it has moved lately, and away from an endpoint that is still failing.
+    has_failed_over: bool,
 }
 
 impl QueuePlace {
     pub(super) fn new(service: &ServiceState) -> Self {
         let blocked = service.blocked.as_ref().filter(|_| service.failed_at().is_some());
-        Self { tier: service.tier(), waits_for: blocked.map(|blocked| blocked.reason) }
+        let has_failed_over = !service.moves.is_empty()
+            && service.failed_at().is_none()
+            && service.endpoints.values().any(EndpointState::has_failed);
+        Self {
+            tier: service.tier(),
+            has_failed_over,
+            waits_for: blocked.map(|blocked| blocked.reason),
+        }
     }
 }
 
@@ -40,9 +49,9 @@ impl TierIndex {
         }
     }
 
-    /// Returns the number of services in more important tiers.
+    /// Returns the number of services in more important tiers that have not failed over yet.
     pub(crate) fn above(&self, tier: u8) -> usize {
-        self.count(|place| place.tier < tier)
+        self.count(|place| place.tier < tier && !place.has_failed_over)
     }
 
     /// Returns the number of those that wait for a budget with a failed endpoint in their answer.
