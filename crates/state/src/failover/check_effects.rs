@@ -13,6 +13,9 @@ use holdfast_types::time::Timestamp;
 
 use crate::{CheckState, EndpointState, ServiceState};
 
+/// Failure ratio from which a service without `max_failure_percent` raises an alert.
+const ALERT_PERCENT: u8 = 40;
+
 impl EndpointState {
     /// Returns the checks that decide the endpoint's health.
     pub(crate) fn required_checks<'a>(
@@ -46,12 +49,14 @@ impl EndpointState {
 impl ServiceState {
     /// Returns the checks that fail somewhere without taking an endpoint down.
     pub(crate) fn degrading_checks(&self) -> BTreeSet<&CheckName> {
+        let ejects = self.spec.failover.max_failure_percent.is_some();
         let failing = self.endpoints.values().flat_map(|endpoint| {
             endpoint.checks.iter().filter(|(name, check)| {
                 let ratio = (*name, check.failure_percent);
                 combine::degrades(&self.spec, (name, check.verdict), endpoint.verdict)
                     || combine::is_intermittent(&self.spec, ratio, endpoint.verdict)
                         && !endpoint.expected_down
+                        && (ejects || check.failure_percent >= ALERT_PERCENT)
             })
         });
         failing.map(|(name, _)| name).collect()

@@ -85,8 +85,11 @@ impl ServiceState {
             }
             if ejected {
                 footing.judged = Verdict::Down;
-            } else if footing.up_since.is_some() {
-                footing.up_since = footing.up_since.max(endpoint.reinstated_at);
+            } else if let Some(reinstated_at) = endpoint.reinstated_at {
+                footing.up_since = footing.up_since.map(|since| since.max(reinstated_at));
+                // It may look clean only because it had no traffic, or the observers restarted.
+                footing.flapping |=
+                    !endpoint.is_failing() && at < reinstated_at + self.spec.failover.hold_down;
             }
         }
     }

@@ -85,9 +85,15 @@ fn intermittent<'a>(status: &'a ServiceStatus, check: &'a Check) -> Option<Faili
         combine::is_intermittent(&status.spec, (&one.check, one.failure_percent), endpoint.verdict)
     });
     let percent = failing.clone().map(|(_, one)| one.failure_percent).max()?;
+    let ejected = failing.clone().filter(|(it, _)| it.ejected).map(|(it, _)| &it.endpoint);
+    let ejected: Vec<_> = ejected.collect();
     let endpoints: Vec<_> = failing.map(|(endpoint, _)| &endpoint.endpoint).collect();
     let bound = if endpoints.len() > 1 { "up to " } else { "" };
-    Some(FailingCheck { check, endpoints, cause: format!("{bound}{percent}% of recent probes") })
+    let mut cause = format!("{bound}{percent}% of recent probes failed or stalled");
+    if !ejected.is_empty() {
+        cause += &format!("; {} ejected", listed(&ejected));
+    }
+    Some(FailingCheck { check, endpoints, cause })
 }
 
 /// Returns the nodes about the combination of checks and the choice of observers.

@@ -166,6 +166,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     if revision.is_some() {
         document = matching_document(args, &mut client, session).await?;
     } else if cluster_of(&owner, false).await?.value.logic_version < FAILURE_RATIO {
+        output::note("note: failover.max_failure_percent is omitted until the cluster is upgraded");
         document = args.document(Defaults::WithoutFailureRatio)?;
     }
     let client = args.note.on(client.apart()).await?;
