@@ -97,8 +97,10 @@ impl ConcurrencyLimit {
         permits: &mut Permits<'a>,
     ) {
         let queues = self.queues.get_or_init(Box::default)[..=lane as usize].iter().rev();
-        for (semaphore, queues) in self.semaphores(lane).zip(queues) {
-            let _first_in_queue = queues[queue].lock().await;
+        for (step, (semaphore, queues)) in self.semaphores(lane).zip(queues).enumerate() {
+            // A slow probe queues only once, or it would hold a slot of its lane all that time.
+            let has_queued = lane == Lane::Slow && step > 0;
+            let _first_in_queue = if has_queued { None } else { Some(queues[queue].lock().await) };
             permits.push(semaphore.acquire_many(count).await.expect("it is never closed"));
         }
     }

@@ -37,7 +37,7 @@ const OUTLIVED: Duration = Duration::from_secs(5);
 /// A probe that takes this long is slow, and so is one that times out.
 const SLOW: Duration = Duration::from_millis(250);
 /// The result of a failing target expires this much later, so that other observers can confirm it.
-const FAILURE_STANDS: Duration = Duration::from_secs(30);
+const FAILURE_STANDS: Duration = Duration::from_secs(60);
 
 /// The declaration of a target: its endpoint and its check.
 #[derive(Debug, Clone)]

@@ -8,6 +8,10 @@ async fn crowded(on_its_host: bool) -> Stage {
 }
 
 async fn crowded_by(namespace: &str, on_its_host: bool) -> Stage {
+    crowded_into(16, namespace, on_its_host).await
+}
+
+async fn crowded_into(slots: usize, namespace: &str, on_its_host: bool) -> Stage {
     let other = |n: u8| {
         let host = if on_its_host { 1 } else { n + 2 };
         endpoint(&format!("e{n}"), ([192, 0, 2, host], 1000 + u16::from(n)).into())
@@ -15,8 +19,8 @@ async fn crowded_by(namespace: &str, on_its_host: bool) -> Stage {
     let rare = Check { interval: 10 * SECOND, timeout: 5 * SECOND, ..tcp_check() };
     let many = service("many", (0..200).map(other).collect(), vec![rare]);
     let many = Service { id: ServiceId::new(&format!("{namespace}/many")).expect("valid"), ..many };
-    let max_concurrency = if on_its_host { 512 } else { 16 };
-    let config = SchedulerConfig { max_concurrency, per_host: 16, ..SchedulerConfig::default() };
+    let max_concurrency = if on_its_host { 512 } else { slots };
+    let config = SchedulerConfig { max_concurrency, per_host: slots, ..SchedulerConfig::default() };
     let stage = Stage::new(view(&[one(), many]), config);
     stage.script.set("a", Does::Pass);
     sleep(30 * SECOND).await;
@@ -69,7 +73,7 @@ async fn each_endpoint_that_hangs_is_found_down_in_its_turn() {
 #[tokio::test(start_paused = true)]
 async fn a_probe_without_a_place_names_the_limit() {
     for (on_its_host, limit) in [(false, "probe.max_concurrency"), (true, "probe.per_host")] {
-        let stage = crowded(on_its_host).await;
+        let stage = crowded_into(8, "default", on_its_host).await;
         sleep(400 * SECOND).await;
         let reasons =
             Vec::from_iter(stage.digest.full().into_iter().filter_map(|one| one.abstention));
@@ -94,8 +98,7 @@ async fn one_more_that_hangs_is_found_down_and_stays_so() {
         let stage = crowded(true).await;
         sleep(after * SECOND).await;
         stage.script.set("a", Does::Hang);
-        // Each of three probes can wait out one 5 s timeout for its lane, and one for the limit.
-        assert!(becomes(&stage, ObserverState::Down, 30 * SECOND).await, "after {after} s");
+        assert!(becomes(&stage, ObserverState::Down, 20 * SECOND).await, "after {after} s");
         assert!(!becomes(&stage, ObserverState::Unknown, 60 * SECOND).await, "after {after} s");
     }
 }
