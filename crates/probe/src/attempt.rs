@@ -55,14 +55,14 @@ pub(crate) struct Done {
     pub(crate) was_overtaken: bool,
     /// The limit at which its first probe waited for more than a timeout.
     pub(crate) delayed_by: Option<ProbeLimit>,
-    /// The pass that a drill's fault replaced in `samples`.
-    replaced: Option<Box<(Sample, Start)>>,
+    /// The real samples, if a drill has injected failures into `samples`.
+    real: Option<Box<[(Sample, Start)]>>,
 }
 
 impl Done {
     /// The samples that would count without a drill's fault.
     pub(crate) fn real_samples(&self) -> &[(Sample, Start)] {
-        self.replaced.as_deref().map_or(self.samples.as_slice(), std::slice::from_ref)
+        self.real.as_deref().unwrap_or(&self.samples)
     }
 }
 
@@ -193,7 +193,6 @@ impl Attempt {
     }
 
     fn done(&self, samples: Vec<(Sample, Start)>, last_start: Instant) -> Done {
-        let replaced = self.fault.as_deref().and_then(RoundFault::replaced);
         Done {
             id: self.id,
             samples,
@@ -201,7 +200,7 @@ impl Attempt {
             was_overdue: false,
             was_overtaken: false,
             delayed_by: None,
-            replaced,
+            real: self.fault.as_deref().and_then(RoundFault::real_samples),
         }
     }
 
@@ -226,6 +225,17 @@ impl Attempt {
         start: Start,
         permits: Permits<'_>,
     ) -> (usize, Sample, Start) {
+        let sample = match &self.fault {
+            Some(fault) => {
+                Box::pin(fault.apply(self.send(timeout), start, timeout, &self.means.pace)).await
+            }
+            None => self.send(timeout).await,
+        };
+        drop(permits);
+        (place, sample, start)
+    }
+
+    async fn send(&self, timeout: Duration) -> Sample {
         let (kind, mut spec) = (self.spec.check.kind.label(), self.spec.clone());
         if timeout != spec.timeout {
             Arc::make_mut(&mut spec).timeout = timeout;
@@ -245,12 +255,7 @@ impl Attempt {
             self.host.congestion.note_late_answer();
             self.means.agent.congestion.note_late_answer();
         }
-        let sample = match &self.fault {
-            Some(fault) => Box::pin(fault.apply(sample, start, timeout, &self.means.pace)).await,
-            None => sample,
-        };
-        drop(permits);
-        (place, sample, start)
+        sample
     }
 }
 

@@ -10,6 +10,9 @@
 //! The target's own sampler sees only real results. So a real failure is still found, and a drill
 //! never makes an observer doubt its network.
 //!
+//! A failure causes retries and overlapping probes, which a healthy server would have to serve. So
+//! for one interval after a real pass, these are not sent, and only their failure is injected.
+//!
 //! A probe keeps its slots until the injected timeout, so limits delay a drill as they would a real
 //! outage. The lease runs on the monotonic clock, and ends without a leader.
 
@@ -22,9 +25,9 @@ use holdfast_failover::sample::{Failure, FailureKind, Finding, Phase, Sample};
 use holdfast_failover::sampler::Sampler;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::Timestamp;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
-use crate::attempt::Start;
+use crate::attempt::{Done, Start};
 use crate::cpu_starvation::Pace;
 use crate::probe_queue::{ProbeQueue, Services, SlotId};
 use crate::prober::within;
@@ -51,63 +54,101 @@ impl FaultLease {
 pub(crate) struct TargetFault {
     pub(crate) lease: FaultLease,
     pub(crate) sampler: Sampler,
+    /// The start and latency of the last real probe under this fault, if it passed.
+    last_pass: Option<(Instant, Duration)>,
 }
 
 impl TargetFault {
+    pub(crate) fn new(lease: FaultLease, sampler: Sampler) -> Self {
+        Self { lease, sampler, last_pass: None }
+    }
+
+    /// Records a round. Returns `true` if the other observers should probe at once.
+    pub(crate) fn record(&mut self, done: &Done) -> bool {
+        if let Some((real, start)) = done.real_samples().last() {
+            self.last_pass = (real.finding == Finding::Pass).then_some((start.at, real.latency));
+        }
+        let mut suspect = false;
+        for (sample, start) in &done.samples {
+            suspect |= self.sampler.record(sample, start.wall).suspect;
+        }
+        suspect
+    }
+
+    /// Returns the fault of a round that is due, at a target that needs a real probe every `gap`.
+    pub(crate) fn for_round(&self, due: Instant, gap: Duration) -> RoundFault {
+        let recent = self.last_pass.filter(|(at, _)| due < self.lease.until.min(*at + gap));
+        let recent_latency = recent.map(|(_, latency)| latency);
+        RoundFault { lease: self.lease, recent_latency, replaced: OnceLock::new() }
+    }
+
     /// Returns `true` once `fall` probes have failed. From then on, probes are left alone.
     pub(crate) fn is_detected(&self) -> bool {
         self.sampler.state() == ObserverState::Down
     }
 }
 
-/// The start of a fault, and whether it refuses connections.
-pub(crate) type FaultKey = (Timestamp, bool);
+/// The start of a fault, whether it refuses connections, and whether the round sends a probe.
+pub(crate) type FaultKey = (Timestamp, bool, bool);
 
 /// A fault during one round of probes.
 #[derive(Debug)]
 pub(crate) struct RoundFault {
     lease: FaultLease,
+    /// The latency of a pass that is so recent that this round sends nothing.
+    recent_latency: Option<Duration>,
     /// The first pass that was replaced, which would have ended the round.
     replaced: OnceLock<(Sample, Start)>,
 }
 
 impl RoundFault {
-    pub(crate) fn new(lease: FaultLease) -> Self {
-        Self { lease, replaced: OnceLock::new() }
-    }
-
-    /// Returns a value that is equal for the faults of one drill.
+    /// Returns a value that is equal for faults that can share a round.
     pub(crate) fn key(&self) -> FaultKey {
-        (self.lease.since, self.lease.refuse)
+        (self.lease.since, self.lease.refuse, self.recent_latency.is_none())
     }
 
-    /// Replaces a pass with a failure, which comes when the real one would.
+    /// Runs `probe` unless the target has just passed, and replaces a pass with a failure.
     pub(crate) async fn apply(
         &self,
-        real: Sample,
+        probe: impl Future<Output = Sample>,
         start: Start,
         timeout: Duration,
         pace: &Arc<Pace>,
     ) -> Sample {
-        let (kind, latency) = match self.lease.refuse {
-            true => (FailureKind::Refused, real.latency),
-            false => (FailureKind::Timeout, timeout),
-        };
+        let fails_after = |latency| if self.lease.refuse { latency } else { timeout };
+        let replaced_latency = self.replaced.get().map(|(pass, _)| pass.latency);
+        if let Some(latency) = self.recent_latency.or(replaced_latency) {
+            return self.fail(start, fails_after(latency), pace).await;
+        }
+        let real = probe.await;
+        let latency = fails_after(real.latency);
         if real.finding != Finding::Pass || start.at + latency > self.lease.until {
             return real;
         }
         self.replaced.get_or_init(|| (real, start));
-        if !self.lease.refuse {
+        self.fail(start, latency, pace).await
+    }
+
+    /// Returns the injected failure at the time of a real one.
+    async fn fail(&self, start: Start, latency: Duration, pace: &Arc<Pace>) -> Sample {
+        let kind = if self.lease.refuse {
+            sleep_until(start.at + latency).await;
+            FailureKind::Refused
+        } else {
             // CPU starvation extends this deadline as it does a real one.
-            let remaining = timeout.saturating_sub(start.at.elapsed());
+            let remaining = latency.saturating_sub(start.at.elapsed());
             within(remaining, &pace.watch(), std::future::pending()).await;
-        }
+            FailureKind::Timeout
+        };
         let failure = Failure::new(Phase::Connect, kind, "injected by a drill");
         Sample { finding: Finding::Fail(failure), latency, role: None }
     }
 
-    pub(crate) fn replaced(&self) -> Option<Box<(Sample, Start)>> {
-        self.replaced.get().cloned().map(Box::new)
+    /// Returns the real samples of the round, or `None` if no failure was injected.
+    pub(crate) fn real_samples(&self) -> Option<Box<[(Sample, Start)]>> {
+        let replaced = self.replaced.get();
+        let has_injected = replaced.is_some() || self.recent_latency.is_some();
+        has_injected.then(|| replaced.into_iter().cloned().collect())
     }
 }
 

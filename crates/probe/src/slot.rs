@@ -227,7 +227,7 @@ impl Slot {
     /// Starts a drill's fault, unless the target has it already.
     pub(crate) fn start_fault(&mut self, lease: FaultLease) {
         if self.fault.as_ref().is_none_or(|fault| fault.lease.since != lease.since) {
-            self.fault = Some(Box::new(TargetFault { lease, sampler: self.sampler.clone() }));
+            self.fault = Some(Box::new(TargetFault::new(lease, self.sampler.clone())));
         }
     }
 
@@ -238,7 +238,9 @@ impl Slot {
 
     /// The fault of the next round.
     pub(crate) fn round_fault(&self) -> Option<Box<RoundFault>> {
-        self.undetected_fault().map(|fault| Box::new(RoundFault::new(fault.lease)))
+        let fault = self.undetected_fault()?;
+        let gap = self.sampler.hurry().unwrap_or(self.spec.check.interval);
+        Some(Box::new(fault.for_round(self.due, gap)))
     }
 
     fn undetected_fault(&self) -> Option<&TargetFault> {
@@ -260,8 +262,10 @@ impl Slot {
         if !self.running {
             self.sampler.note_hint();
         }
-        self.sampler.confirm();
-        self.fault.iter_mut().for_each(|fault| fault.sampler.confirm());
+        match self.fault.as_mut().filter(|fault| !fault.is_detected()) {
+            Some(fault) => fault.sampler.confirm(),
+            None => self.sampler.confirm(),
+        }
     }
 
     /// Moves the next probe forward after a hint of a watch, at most once in an interval.
@@ -291,9 +295,7 @@ impl Slot {
         }
         self.fault.take_if(|fault| fault.lease.until <= now);
         if let Some(fault) = self.fault.as_mut().filter(|fault| !fault.is_detected()) {
-            for (sample, start) in &done.samples {
-                all.suspect |= fault.sampler.record(sample, start.wall).suspect;
-            }
+            all.suspect |= fault.record(done);
         }
         // All observers get the hint. Their requests to confirm must not shorten one another's gaps.
         if std::mem::take(&mut self.is_hinted) && self.failed_at().is_some() {

@@ -128,3 +128,32 @@ async fn cpu_starvation_extends_an_injected_timeout() {
     let starved = time_to_detect(ms(200)).await;
     assert!(starved >= usual + ms(150), "{starved:?}, usually {usual:?}");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_fault_sends_no_retries_or_overlapping_probes() {
+    let check = Check { interval: 10 * SECOND, timeout: 4 * SECOND, fall: 5, ..tcp_check() };
+    let services = [service("shop", vec![place("a", 1)], vec![check])];
+    for refuse in [false, true] {
+        let stage = settled(&services, SchedulerConfig::default()).await;
+        stage.script.forget();
+        stage.view.send_replace(drilled(&services, 60 * SECOND, refuse));
+        stage.digest.suspected().await;
+        stage.confirm.confirm(&[a()]);
+        sleep(ms(8500)).await;
+        assert_eq!(drill_fault(&stage), Some(SINCE), "refuse: {refuse}");
+        assert_eq!(stage.script.count(), 1, "refuse: {refuse}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_real_failure_is_found_after_probes_were_left_out() {
+    let slow_to_detect = Check { fall: 10, confirm: ms(500), ..tcp_check() };
+    let services = [service("shop", vec![place("a", 1)], vec![slow_to_detect])];
+    let stage = settled(&services, SchedulerConfig::default()).await;
+    stage.view.send_replace(drilled(&services, 60 * SECOND, true));
+    stage.digest.suspected().await;
+    stage.script.set("a", Does::Refuse);
+    // One interval until the next real probe, and nine retries.
+    sleep(ms(5600)).await;
+    assert_eq!(stage.state(&a()), Some(ObserverState::Down));
+}
