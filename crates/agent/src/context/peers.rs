@@ -39,6 +39,19 @@ impl Peers {
         status.members.iter().map(|member| member.id).filter(|id| *id != self.agent).collect()
     }
 
+    /// Returns `true` if a member has stopped reporting, or a drill has isolated or stopped it.
+    ///
+    /// Calls to such a member try to connect one after another, so even refusals add up to seconds.
+    pub(crate) fn is_absent(&self, member: AgentId) -> bool {
+        let view = self.group.view();
+        let view = view.borrow();
+        view.agents.get(&member).is_some_and(|agent| agent.observer && agent.heard.is_none())
+            || view
+                .drills
+                .running()
+                .is_some_and(|run| run.is_in_force() && run.agent == Some(member))
+    }
+
     /// This agent.
     pub(crate) fn me(&self) -> AgentId {
         self.agent

@@ -119,18 +119,24 @@ impl PropagationMonitor {
     ) -> Result<LookupReply, String> {
         let answer = self.peers.call(peer, MessageKind::Lookup, body, limit).await;
         let found = answer.ok().and_then(|bytes| LookupReply::decode(&bytes).ok());
-        found.ok_or_else(|| {
-            let status = self.group.status();
-            let status = status.borrow();
-            let member = status.members.iter().find(|member| member.id == peer);
-            member.map_or_else(|| format!("agent {peer}"), |member| member.name.clone())
-        })
+        found.ok_or_else(|| self.name_of(peer))
     }
 
-    /// What every agent is told, and the names of those that do not answer.
-    async fn look_everywhere(&self, lookup: &Lookup, limit: Duration) -> PropagationResults {
+    fn name_of(&self, peer: AgentId) -> String {
+        let status = self.group.status();
+        let status = status.borrow();
+        let member = status.members.iter().find(|member| member.id == peer);
+        member.map_or_else(|| format!("agent {peer}"), |member| member.name.clone())
+    }
+
+    /// Returns the answers that this agent and `peers` get, and the peers that do not respond.
+    async fn look_with(
+        &self,
+        peers: Vec<AgentId>,
+        lookup: &Lookup,
+        limit: Duration,
+    ) -> PropagationResults {
         let body = lookup.encode();
-        let peers = self.peers.others();
         let elsewhere = peers.into_iter().map(|peer| self.look_from(peer, body.clone(), limit));
         let (here, elsewhere) = tokio::join!(self.look_here(lookup), join_all(elsewhere));
         let LookupReply { sightings, parent } = here;
@@ -185,7 +191,7 @@ async fn ask(wanted: &Lookup, target: &Target) -> Result<Seen, LookupError> {
 impl Propagation for PropagationMonitor {
     async fn look(&self, lookup: Lookup, zone: &Zone) -> PropagationResults {
         let lookup = self.with_servers(lookup, zone).await;
-        self.look_everywhere(&lookup, PEER_LIMIT).await
+        self.look_with(self.peers.others(), &lookup, PEER_LIMIT).await
     }
 }
 
@@ -193,6 +199,11 @@ impl Propagation for PropagationMonitor {
 impl PropagationSource for PropagationMonitor {
     async fn sample(&self, lookup: Lookup, zone: &Zone) -> PropagationResults {
         let lookup = self.with_servers(lookup, zone).await;
-        self.look_everywhere(&lookup, SAMPLE_LIMIT).await
+        // Waiting for an absent agent would count as propagation time.
+        let (absent, present): (Vec<_>, _) =
+            self.peers.others().into_iter().partition(|peer| self.peers.is_absent(*peer));
+        let mut results = self.look_with(present, &lookup, SAMPLE_LIMIT).await;
+        results.silent.extend(absent.into_iter().map(|peer| self.name_of(peer)));
+        results
     }
 }

@@ -1,6 +1,7 @@
 //! Three real agents in one process, an endpoint that reports by itself, and an agent that is cut off.
 
 mod backlog;
+mod drills;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

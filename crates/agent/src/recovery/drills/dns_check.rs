@@ -100,7 +100,8 @@ impl DrillRunner {
     async fn look_at(&self, view: &View, id: &ServiceId) -> Option<(Expected, PropagationResults)> {
         let (lookup, zone, expected) = question(view, id)?;
         let ask = |peer| self.peers.call(peer, MessageKind::OwnLookup, lookup.encode(), PATIENCE);
-        let others: Vec<_> = self.peers.others().into_iter().map(ask).collect();
+        let present = self.peers.others().into_iter().filter(|peer| !self.peers.is_absent(*peer));
+        let others: Vec<_> = present.map(ask).collect();
         let (mut looked, here, others) = tokio::join!(
             self.outside.sample(lookup.clone(), &zone),
             self.look_at_self(&lookup),
