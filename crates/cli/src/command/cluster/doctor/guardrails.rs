@@ -2,12 +2,17 @@
 //!
 //! A pool's site is its region, or else its name. The estimate assumes unused budgets and healthy standbys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_failover::removals::MIN_PANIC_ENDPOINTS;
+use holdfast_failover::removals::is_panic;
+use holdfast_failover::site_loss::SiteLoss;
 use holdfast_ops::resource::Verb;
+use holdfast_types::RegionName;
 use holdfast_types::logic_version::{EXEMPT_OUTAGES, EXPECTED_DOWNTIME};
+use holdfast_types::spec::{Pool, Service, Settings};
+use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::{Convert as _, DecodeError};
 
 use super::{Finding, Level};
 use crate::client::Client;
@@ -18,103 +23,95 @@ const CHECK: &str = "guardrails";
 
 /// Reports what the limits would cost. A group without limits has no finding.
 pub(super) async fn judge(client: &mut Client, cluster: &pb::GetClusterResponse) -> Vec<Finding> {
-    let settings = cluster.settings.unwrap_or_default();
-    if settings.max_moves.or(settings.max_removed_percent).or(settings.panic_percent).is_none() {
+    let settings = match Settings::from_proto(cluster.settings.unwrap_or_default()) {
+        Ok(settings) => settings,
+        Err(error) => return not_checked(error),
+    };
+    if settings.max_moves.is_none()
+        && settings.max_removed_percent.or(settings.panic_percent).is_none()
+    {
         return Vec::new();
     }
     if settings.exempt_outages {
         return vec![Finding::ok(CHECK, "outages are exempt from the failover and removal limits")];
     }
     match service::list(client, "", true).await {
-        Ok(list) => findings(&settings, cluster.logic_version, &list.services),
+        Ok(list) => findings(&settings, cluster.logic_version, list.services),
         Err(failure) if failure.is_denied() => vec![Finding::unchecked(CHECK, Verb::Read)],
-        Err(failure) => {
-            let text = format!("not checked: {}", failure.message());
-            vec![Finding { level: Level::Unchecked, ..Finding::ok(CHECK, text) }]
-        }
+        Err(failure) => not_checked(failure.message()),
     }
 }
 
-/// The changes that the loss of each site would need.
-#[derive(Default)]
-struct Exposure<'a> {
-    /// Services that would fail over, by site.
-    moves: BTreeMap<&'a str, usize>,
-    /// Endpoints that would leave answers in which other sites remain, by site.
-    removals: BTreeMap<&'a str, usize>,
-    /// Endpoints by site.
-    down: BTreeMap<&'a str, usize>,
-    /// Endpoints of all services.
-    endpoints: usize,
+fn not_checked(why: impl std::fmt::Display) -> Vec<Finding> {
+    vec![Finding { level: Level::Unchecked, ..Finding::ok(CHECK, format!("not checked: {why}")) }]
 }
 
-impl<'a> Exposure<'a> {
-    fn add(&mut self, spec: &'a pb::Service, selection: &pb::Selection) {
-        self.endpoints += spec.pools.iter().map(|pool| pool.endpoints.len()).sum::<usize>();
-        for pool in &spec.pools {
-            *self.down.entry(site(pool)).or_default() += pool.endpoints.len();
-        }
-        if spec.failover.as_ref().is_some_and(|rules| rules.mode() != pb::Mode::Enforce) {
-            return;
-        }
-        for pool in &spec.pools {
-            let is_elsewhere =
-                |other: &pb::Pool| site(other) != site(pool) && !other.endpoints.is_empty();
-            if !spec.pools.iter().any(is_elsewhere) {
-                continue;
-            }
-            if selection.active.is_none() {
-                let served = selection.served.iter().filter(|served| served.pool == pool.name);
-                *self.removals.entry(site(pool)).or_default() += served.count();
-            } else if selection.active.as_ref() == Some(&pool.name) {
-                *self.moves.entry(site(pool)).or_default() += 1;
-            }
-        }
-    }
+fn site(pool: &Pool) -> &str {
+    pool.region.as_ref().map_or(pool.name.as_str(), RegionName::as_str)
 }
 
-fn site(pool: &pb::Pool) -> &str {
-    pool.region.as_deref().unwrap_or(&pool.name)
-}
-
-fn findings(settings: &pb::Settings, version: u32, services: &[pb::ServiceEntry]) -> Vec<Finding> {
-    let mut exposure = Exposure::default();
+/// Returns what the loss of each site would need.
+fn losses(services: Vec<pb::ServiceEntry>) -> Result<BTreeMap<String, SiteLoss>, DecodeError> {
+    let mut losses = BTreeMap::<String, SiteLoss>::new();
+    let mut endpoints = 0;
     for entry in services {
-        let selection = entry.status.as_ref().and_then(|status| status.selection.as_ref());
-        if let Some((spec, selection)) = entry.spec.as_ref().zip(selection) {
-            exposure.add(spec, selection);
+        let selection = entry.status.and_then(|status| status.selection);
+        let Some((spec, selection)) = entry.spec.zip(selection) else { continue };
+        let spec = Service::from_proto(spec)?;
+        let active = selection.active.as_deref();
+        let active = spec.pools.iter().find(|pool| Some(pool.name.as_str()) == active);
+        for lost in spec.pools.iter().map(site).collect::<BTreeSet<_>>() {
+            let loss = losses.entry(lost.to_owned()).or_default();
+            loss.add(&spec, active, |pool, _| site(pool) == lost);
         }
+        endpoints += spec.endpoints().count();
     }
+    // The limits also count the endpoints of services that have no pool at the site.
+    for loss in losses.values_mut() {
+        loss.endpoints = endpoints;
+    }
+    Ok(losses)
+}
+
+fn findings(settings: &Settings, version: u32, services: Vec<pb::ServiceEntry>) -> Vec<Finding> {
+    let losses = match losses(services) {
+        Ok(losses) => losses,
+        Err(error) => return not_checked(error),
+    };
     let next = |flag: &str| match version >= EXEMPT_OUTAGES {
         true => "holdfast settings set --exempt-outages true".to_owned(),
         false => format!("holdfast settings set {flag} none"),
     };
-    let delay = |flag: &str, budget: usize, sites: &BTreeMap<&str, usize>, change: &str| {
-        let budget = budget.max(1);
-        let (site, count) = sites.iter().max_by_key(|(_, count)| **count)?;
-        let windows = count.saturating_sub(1) / budget;
+    let delay = |flag: &str, budget: String, need: String, loss: SiteLoss| {
+        let wait = loss.wait(settings);
         let text = format!(
-            "if {site} fails, {count} {change}; {flag} allows {budget} per {}, so the last waits {}",
-            humanize::seconds(settings.window_ms),
-            humanize::duration(settings.window_ms * windows as u64),
+            "{need}; {flag} allows {budget} per {}, so the last waits {}",
+            humanize::seconds(millis(settings.window)),
+            humanize::duration(millis(wait)),
         );
-        (windows > 0).then(|| Finding::warning(CHECK, text, next(flag)))
+        (!wait.is_zero()).then(|| Finding::warning(CHECK, text, next(flag)))
     };
     let moves = settings.max_moves.and_then(|budget| {
-        delay("--max-moves", budget as usize, &exposure.moves, "services must fail over")
+        let (site, loss) = losses.iter().max_by_key(|(_, loss)| loss.failovers)?;
+        let need = format!("if {site} fails, {} services must fail over", loss.failovers);
+        delay("--max-moves", budget.to_string(), need, SiteLoss { removals: 0, ..*loss })
     });
     let removals = settings.max_removed_percent.and_then(|percent| {
-        let budget = exposure.endpoints * percent as usize / 100;
-        delay("--max-removed-percent", budget, &exposure.removals, "endpoints must leave DNS")
+        let (site, loss) = losses.iter().max_by_key(|(_, loss)| loss.removals)?;
+        let need = format!("if {site} fails, {} endpoints must leave DNS", loss.removals);
+        let budget = format!("{percent}% of {}", loss.endpoints);
+        delay("--max-removed-percent", budget, need, SiteLoss { failovers: 0, ..*loss })
     });
-    let can_panic = exposure.endpoints >= MIN_PANIC_ENDPOINTS || version < EXPECTED_DOWNTIME;
-    let panic = settings.panic_percent.filter(|_| can_panic).and_then(|percent| {
-        let site = exposure.removals.keys().max_by_key(|site| exposure.down[*site])?;
-        let share = exposure.down[site] * 100 / exposure.endpoints.max(1);
+    let panic = settings.panic_percent.and_then(|percent| {
+        let removing = losses.iter().filter(|(_, loss)| loss.removals > 0);
+        let (site, loss) = removing.max_by_key(|(_, loss)| loss.down)?;
+        // Older clusters panic however few endpoints they have.
+        let panics = loss.panics(settings) || version < EXPECTED_DOWNTIME && is_panic(settings, loss.down, loss.endpoints);
+        let share = loss.down * 100 / loss.endpoints;
         let text = format!(
             "if {site} fails, {share}% of all endpoints are down; --panic-percent {percent} then keeps them in DNS indefinitely"
         );
-        (share >= percent as usize).then(|| Finding::warning(CHECK, text, next("--panic-percent")))
+        panics.then(|| Finding::warning(CHECK, text, next("--panic-percent")))
     });
     let delays = panic.into_iter().chain(moves).chain(removals).collect();
     Finding::or_ok(delays, CHECK, "the loss of any one site fits the failover and removal limits")
@@ -123,36 +120,35 @@ fn findings(settings: &pb::Settings, version: u32, services: &[pb::ServiceEntry]
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::manifest::sample;
 
     /// A service whose pool `main` in region `eu` serves, with a pool named `standby`.
     fn entry(standby: &str, active: Option<&str>) -> pb::ServiceEntry {
-        let pool = |name: &str, region: Option<&str>| pb::Pool {
-            name: name.into(),
-            region: region.map(Into::into),
-            endpoints: vec![pb::Endpoint::default()],
-            ..Default::default()
-        };
-        let pools = vec![pool("main", Some("eu")), pool(standby, None)];
-        let selection = pb::Selection {
-            active: active.map(Into::into),
-            served: vec![pb::Served { pool: "main".into(), ..Default::default() }],
-            ..Default::default()
-        };
+        let spec = sample::service(&format!(
+            "
+apiVersion: holdfast/v1
+kind: Service
+metadata: {{ name: shop }}
+spec:
+  dns: {{ name: shop.example.test }}
+  pools:
+    - {{ name: main, region: eu, endpoints: [{{ name: a, address: '192.0.2.1:80' }}] }}
+    - {{ name: {standby}, endpoints: [{{ name: b, address: '192.0.2.2:80' }}] }}
+  checks: [{{ name: tcp, type: tcp }}]
+"
+        ));
+        let selection = pb::Selection { active: active.map(Into::into), ..Default::default() };
         pb::ServiceEntry {
-            spec: Some(pb::Service { pools, ..Default::default() }),
+            spec: Some(spec.to_proto()),
             status: Some(pb::ServiceStatus { selection: Some(selection), ..Default::default() }),
             ..Default::default()
         }
     }
 
     fn only_finding(version: u32, entry: pb::ServiceEntry, copies: usize) -> Finding {
-        let settings = pb::Settings {
-            max_moves: Some(50),
-            max_removed_percent: Some(10),
-            window_ms: 60_000,
-            ..Default::default()
-        };
-        let mut found = findings(&settings, version, &vec![entry; copies]);
+        let settings =
+            Settings { max_moves: Some(50), max_removed_percent: Some(10), ..Default::default() };
+        let mut found = findings(&settings, version, vec![entry; copies]);
         assert_eq!(found.len(), 1, "{found:?}");
         found.remove(0)
     }
@@ -169,8 +165,8 @@ mod tests {
 
     #[test]
     fn removals_are_reported_and_an_older_cluster_gets_a_command_that_it_accepts() {
-        let text = "if eu fails, 100 endpoints must leave DNS; \
-                    --max-removed-percent allows 20 per 60s, so the last waits 4m00s";
+        let text = "if us fails, 100 endpoints must leave DNS; \
+                    --max-removed-percent allows 10% of 200 per 60s, so the last waits 4m00s";
         assert_eq!(
             only_finding(EXEMPT_OUTAGES - 1, entry("us", None), 100),
             Finding::warning(CHECK, text, "holdfast settings set --max-removed-percent none")
@@ -180,10 +176,19 @@ mod tests {
     #[test]
     fn a_site_whose_loss_causes_a_panic_is_reported() {
         for (percent, level) in [(50, Level::Warning), (51, Level::Ok)] {
-            let settings = pb::Settings { panic_percent: Some(percent), ..Default::default() };
-            let found = findings(&settings, EXEMPT_OUTAGES, &vec![entry("us", None); 10]);
+            let settings = Settings { panic_percent: Some(percent), ..Default::default() };
+            let found = findings(&settings, EXEMPT_OUTAGES, vec![entry("us", None); 10]);
             assert_eq!(found[0].level, level, "{found:?}");
         }
+    }
+
+    #[test]
+    fn observed_services_do_not_count_towards_a_panic() {
+        let settings = Settings { panic_percent: Some(50), ..Default::default() };
+        let mut services = vec![entry("us", None); 10];
+        let rules = services[0].spec.as_mut().and_then(|spec| spec.failover.as_mut());
+        rules.expect("declared").set_mode(pb::Mode::Observe);
+        assert_eq!(findings(&settings, EXEMPT_OUTAGES, services)[0].level, Level::Ok);
     }
 
     #[test]
