@@ -225,6 +225,17 @@ impl Digest {
         }
     }
 
+    /// Returns the opinion on one target; `None` if this agent has not probed it.
+    pub fn observation(&self, target: &Target) -> Option<Observation> {
+        self.lock().opinions.get_key_value(target).map(observation)
+    }
+
+    /// Returns the start of the last probe of a target that passed.
+    pub fn last_pass(&self, target: &Target) -> Option<Timestamp> {
+        let history = self.lock().opinions.get(target)?.latencies.clone();
+        history.map(|history| history.last_pass())
+    }
+
     /// Returns when a target's latency history starts, and the mean of each minute in microseconds.
     ///
     /// A minute in which no probe passed has 0. `None` if no probe of the target has ever passed.

@@ -1,8 +1,9 @@
 //! Runs this agent's probes, with one long-lived digest and a restartable scheduler.
 
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
-use holdfast_failover::observation::Target;
+use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_probe::{ConfirmHandle, Digest, Prober, Scheduler, SchedulerConfig};
 use holdfast_types::AgentName;
 use holdfast_types::seam::Clock;
@@ -59,6 +60,20 @@ impl ProbeRunner {
             Some(pb::LatencySeries { endpoint, from_ms: from.0, means_us, ..Default::default() })
         });
         pb::GetLatencyResponse { series: series.collect(), ..Default::default() }
+    }
+
+    /// Returns `true` if this agent finds a target up, or has found it down for less than `span`.
+    pub(crate) fn was_up_within(&self, target: &Target, span: Duration) -> bool {
+        self.digest.observation(target).is_some_and(|own| match own.state {
+            ObserverState::Up => true,
+            ObserverState::Down => self.clock.now().since(own.since) <= span,
+            ObserverState::Unknown => false,
+        })
+    }
+
+    /// Returns `true` if a probe of a target that began within the last `span` has passed.
+    pub(crate) fn has_passed_within(&self, target: &Target, span: Duration) -> bool {
+        self.digest.last_pass(target).is_some_and(|at| self.clock.now().since(at) <= span)
     }
 
     /// Looks at these targets at once.

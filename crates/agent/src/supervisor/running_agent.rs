@@ -226,7 +226,15 @@ impl RunningAgent {
         let replicas = Arc::new(ReplicaChecker::new(group.clone(), chain, carrier, peers.clone()));
         let global_group = global.as_ref().map(|tier| tier.group.clone());
         let gate = Arc::new(UpgradeGate::new(replicas.clone(), global_group));
-        let drilling = DrillRunner::begin(config, &tasks, &group, &peers, observatory.clone(), cut);
+        let drilling = DrillRunner::begin(
+            config,
+            &tasks,
+            &group,
+            &peers,
+            observatory.clone(),
+            probing.clone(),
+            cut,
+        );
         switchboard.connect(Parts {
             hub: hub.clone(),
             confirm: probing.clone(),

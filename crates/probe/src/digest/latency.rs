@@ -17,55 +17,71 @@ const STEPS: f64 = 2048.0;
 #[derive(Debug)]
 pub(crate) struct LatencyHistory(Mutex<Minutes>);
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Minutes {
-    /// The number of the current minute since 1970.
-    minute: u32,
-    /// Sum in microseconds, and number, of its probes.
+    /// The start of the last probe, whose minute is the current one.
+    latest: Timestamp,
+    /// Sum in microseconds, and number, of the probes in that minute.
     sum: u64,
-    count: u32,
+    count: u16,
     /// The earlier minutes, the oldest first; 0 if no probe passed.
     means: [u16; MINUTES - 1],
 }
 
 impl Default for LatencyHistory {
     fn default() -> Self {
-        Self(Mutex::new(Minutes { minute: 0, sum: 0, count: 0, means: [0; MINUTES - 1] }))
+        Self(Mutex::new(Minutes {
+            latest: Timestamp(0),
+            sum: 0,
+            count: 0,
+            means: [0; MINUTES - 1],
+        }))
     }
 }
 
 impl LatencyHistory {
     /// Adds a probe that passed.
     pub(crate) fn record(&self, at: Timestamp, latency: Duration) {
-        let mut minutes = self.at(at);
-        minutes.sum += u64::from(holdfast_failover::latency::micros(latency));
-        minutes.count = minutes.count.saturating_add(1);
+        let mut minutes = self.lock();
+        minutes.advance(at);
+        if minutes.count < u16::MAX {
+            minutes.sum += u64::from(holdfast_failover::latency::micros(latency));
+            minutes.count += 1;
+        }
+    }
+
+    /// Returns the start of the last probe that passed.
+    pub(crate) fn last_pass(&self) -> Timestamp {
+        self.lock().latest
     }
 
     /// Returns the start of the first minute, and the mean of each in microseconds.
     pub(crate) fn read(&self, now: Timestamp) -> (Timestamp, Vec<u32>) {
-        let minutes = self.at(now);
+        let mut minutes = self.lock().clone();
+        minutes.advance(now);
         let all = minutes.means.into_iter().chain([minutes.mean()]);
         let micros = all.map(|mean| ((f64::from(mean) / STEPS).exp2() - 1.0).round() as u32);
-        let first = minutes.minute.saturating_sub(MINUTES as u32 - 1);
-        (Timestamp(u64::from(first) * MINUTE_MS), micros.collect())
+        let first = (minutes.latest.0 / MINUTE_MS).saturating_sub(MINUTES as u64 - 1);
+        (Timestamp(first * MINUTE_MS), micros.collect())
     }
 
-    /// Closes the minutes before `at`. After the clock is set back, the current one lasts longer.
-    fn at(&self, at: Timestamp) -> MutexGuard<'_, Minutes> {
-        let mut minutes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let minute = u32::try_from(at.0 / MINUTE_MS).unwrap_or(u32::MAX);
-        for _ in 0..minute.saturating_sub(minutes.minute).min(MINUTES as u32) {
-            minutes.means[0] = minutes.mean();
-            minutes.means.rotate_left(1);
-            (minutes.sum, minutes.count) = (0, 0);
-        }
-        minutes.minute = minutes.minute.max(minute);
-        minutes
+    fn lock(&self) -> MutexGuard<'_, Minutes> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Minutes {
+    /// Closes the minutes before `at`. After the clock is set back, the current one lasts longer.
+    fn advance(&mut self, at: Timestamp) {
+        let elapsed = (at.0 / MINUTE_MS).saturating_sub(self.latest.0 / MINUTE_MS);
+        for _ in 0..elapsed.min(MINUTES as u64) {
+            self.means[0] = self.mean();
+            self.means.rotate_left(1);
+            (self.sum, self.count) = (0, 0);
+        }
+        self.latest = self.latest.max(at);
+    }
+
     fn mean(&self) -> u16 {
         let mean = self.sum.checked_div(u64::from(self.count));
         mean.map_or(0, |mean| ((mean.max(1) as f64 + 1.0).log2() * STEPS).round() as u16)
@@ -86,5 +102,6 @@ mod tests {
         assert_eq!((from, &means[55..]), (at(44), &[0, 300, 0, 800, 0][..]));
         assert_eq!(history.read(at(161)).1[..2], [800, 0]);
         assert_eq!(history.read(at(162)).1, [0; MINUTES]);
+        assert_eq!(history.last_pass(), at(102));
     }
 }

@@ -68,8 +68,7 @@ impl DrillRunner {
             let found = views.wait_for(|view| propagating(view).is_some()).await;
             let Ok(view) = found.map(|view| Arc::clone(&view)) else { return };
             let Some(run) = propagating(&view) else { continue };
-            let leads = is_leader(&self.group);
-            if leads {
+            if is_leader(&self.group) && self.verify_endpoints(&view, &run) {
                 self.look_for(&view, &run).await;
             }
             let passed = self.group.time().since(run.times.switched_at.unwrap_or_default());

@@ -3,10 +3,11 @@
 //! ```text
 //! the agent that it names ─▶ cut: no messages to or from other agents, as long as these renew a lease
 //! the leader that it names ─▶ kill: that cut, and then all but DNS stops until the lease ends
-//! the leader ─────────────▶ sight: DNS queries from every agent ─▶ RecordDrillSight
+//! the leader ─────────────▶ sight: DNS queries from every agent, and probes ─▶ RecordDrillSight
 //! ```
 
 mod dns_check;
+mod endpoint_check;
 mod leader_kill;
 mod partition;
 
@@ -23,6 +24,7 @@ use crate::config::AgentConfig;
 use crate::context::peers::Peers;
 use crate::context::tasks::Tasks;
 use crate::failover::convergence::PropagationSource;
+use crate::failover::probe_runner::ProbeRunner;
 
 /// This agent's part in drills.
 pub(crate) struct DrillRunner {
@@ -36,6 +38,8 @@ pub(crate) struct DrillRunner {
     peers: Peers,
     /// Queries name servers and resolvers.
     outside: Arc<dyn PropagationSource>,
+    /// Probes the endpoints in the new answers.
+    probing: Arc<ProbeRunner>,
     /// Whether this agent is cut off.
     pub(crate) cut: Arc<DrillPartition>,
 }
@@ -61,11 +65,12 @@ impl DrillRunner {
         group: &Group,
         peers: &Peers,
         outside: Arc<dyn PropagationSource>,
+        probing: Arc<ProbeRunner>,
         cut: Arc<DrillPartition>,
     ) -> Arc<Self> {
         let (name, listener) = (config.node.name.clone(), config.listen.dns.first().copied());
         let (group, peers) = (group.clone(), peers.clone());
-        let drilling = Arc::new(Self { name, listener, group, peers, outside, cut });
+        let drilling = Arc::new(Self { name, listener, group, peers, outside, probing, cut });
         tasks.run("drills", drilling.clone(), Self::run);
         drilling
     }
