@@ -1,6 +1,6 @@
 //! Vocabulary of decisions: what is served, and for which reasons.
 //!
-//! `selection` decides in these terms, events record them, and `explain` prints them.
+//! The pipeline decides in these terms, events record them, and `explain` prints them.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;

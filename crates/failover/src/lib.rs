@@ -1,7 +1,7 @@
 //! The failover rules: from probe results to verdicts, selections and DNS answers.
 //!
 //! ```text
-//! sample ─▶ sampler ─▶ observation ══▶ quorum ─▶ selection ─▶ service_sets ─▶ answer
+//! sample ─▶ sampler ─▶ observation ══▶ quorum ─▶ pipeline ─▶ service_sets ─▶ answer
 //!      (on each agent)           (Raft log)     (on every replica)          (per query)
 //! ```
 //!
@@ -24,12 +24,14 @@ mod failure_ratio;
 pub mod flapping;
 pub mod host_names;
 pub mod input;
+pub mod intent;
 pub mod latency;
 pub mod observation;
 pub mod opinions;
 pub mod outages;
 pub mod overrides;
 pub mod pauses;
+pub mod pipeline;
 pub mod placement;
 pub mod probe_round;
 pub mod propagation;

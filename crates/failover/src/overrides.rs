@@ -104,6 +104,58 @@ pub struct Override {
     pub ticket: String,
     /// `true` for a drain that only leads traffic elsewhere, so its endpoints are fit to serve.
     pub failover: bool,
+    /// Pool to which a manual failover leads; its order drains the pool that it left.
+    pub target: Option<PoolName>,
+}
+
+impl Override {
+    /// Returns `true` if the override belongs to a manual failover.
+    pub fn is_failover(&self) -> bool {
+        // Below logic version 18, only the reason marked a failover.
+        matches!(self.order, Order::Drain(_))
+            && (self.failover || self.reason.starts_with(FAILOVER_REASON))
+    }
+}
+
+/// Start of the reason of a manual failover.
+pub const FAILOVER_REASON: &str = "manual failover to pool ";
+
+/// Where an operator wants the traffic of one service.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TrafficGoal {
+    /// On this pool, or else on the next healthy one.
+    Failover(Option<PoolName>),
+    /// On the pool with the best priority.
+    Failback,
+    /// Away from these endpoints.
+    Drain(Scope),
+    /// Back on these endpoints, or else on all that are drained.
+    Undrain(Option<Scope>),
+}
+
+impl TrafficGoal {
+    /// Name of the command: `failover`, `failback`, `drain` or `undrain`.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::Failover(_) => "failover",
+            Self::Failback => "failback",
+            Self::Drain(_) => "drain",
+            Self::Undrain(_) => "undrain",
+        }
+    }
+}
+
+impl fmt::Display for TrafficGoal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Failover(Some(pool)) => write!(f, "fail over to pool {pool}"),
+            Self::Failover(None) => f.write_str("fail over to the next healthy pool"),
+            Self::Failback => f.write_str("fail back"),
+            Self::Drain(scope) => write!(f, "drain {scope}"),
+            Self::Undrain(Some(scope)) => write!(f, "undrain {scope}"),
+            Self::Undrain(None) => f.write_str("undrain all endpoints"),
+        }
+    }
 }
 
 /// A pause of automatic moves; observers continue to judge.

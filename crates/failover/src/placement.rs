@@ -1,9 +1,5 @@
 //! Placements and faults that recovery plans and drills apply to a service, alongside overrides.
 //!
-//! ```text
-//! override > pause > placement of a plan > automatic decision > fault of a drill
-//! ```
-//!
 //! A placement does not expire. It changes which pool is preferred, so no automatic return undoes
 //! it, and a placed pool that dies is still left. A fault acts like a drain and changes no verdict,
 //! so it burns no error budget. It ends at its lease, whatever happens to its drill.
@@ -25,7 +21,8 @@ use holdfast_types::spec::{Policy, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::overrides::Order;
+use crate::intent::{Intent, IntentEffect, IntentOwner, LastMove};
+use crate::overrides::{Order, TrafficGoal};
 
 /// Name of the built-in plan that leaves a region.
 pub const EVACUATE: &str = "evacuate";
@@ -177,6 +174,12 @@ pub struct Guidance {
     pub shifted_at: Option<Timestamp>,
     /// Fault that the observers have yet to detect. It does not affect the answer.
     pub probe_fault: Option<Box<ProbeFault>>,
+    /// Override records of the last decision, except pauses; none before logic version 19.
+    pub intents: Vec<Intent>,
+    /// What last changed the answer.
+    pub last_move: Option<Box<LastMove>>,
+    /// Home pool that an evacuation made the service leave, and that its end restores.
+    pub evacuated_home: Option<PoolName>,
 }
 
 impl Empty for Guidance {
@@ -187,18 +190,39 @@ impl Empty for Guidance {
         withheld_by: None,
         shifted_at: None,
         probe_fault: None,
+        intents: Vec::new(),
+        last_move: None,
+        evacuated_home: None,
     };
 }
 
 impl Guidance {
-    /// Returns `true` if the placement drains this pool.
+    /// Returns `true` if the placement or an evacuation drains this pool.
     pub fn drains(&self, pool: &PoolName) -> bool {
         self.placement.as_ref().is_some_and(|placed| placed.layout.drained.contains(pool))
+            || self.evacuation_of(pool).is_some()
     }
 
     /// Returns `true` if an evacuation drains this pool.
     pub fn evacuates(&self, pool: &PoolName) -> bool {
-        self.drains(pool) && self.placement.iter().all(|placed| placed.plan.as_str() == EVACUATE)
+        let is_placed_by_evacuation = self.placement.iter().all(|it| it.plan.as_str() == EVACUATE);
+        self.evacuation_of(pool).is_some() || self.drains(pool) && is_placed_by_evacuation
+    }
+
+    /// Returns the records by which evacuations drain pools.
+    pub fn evacuations(&self) -> impl Iterator<Item = &Intent> {
+        let drains = self.intents.iter().filter(|record| record.applies(IntentEffect::Avoid));
+        drains.filter(|record| matches!(record.owner, IntentOwner::Evacuation(_)))
+    }
+
+    /// Returns the record by which an evacuation drains this pool.
+    pub fn evacuation_of(&self, pool: &PoolName) -> Option<&Intent> {
+        self.evacuations().find(|record| record.selector.covers_pool(pool))
+    }
+
+    /// Returns `true` if a plan or an evacuation steers the service.
+    pub fn is_placed(&self) -> bool {
+        self.placement.is_some() || self.evacuations().next().is_some()
     }
 
     /// Returns `true` if the fault counts this endpoint as down.
@@ -272,6 +296,13 @@ pub enum GuidanceChange {
         /// Reason for the request.
         reason: String,
     },
+    /// An actor failed the service back.
+    FailedBack {
+        /// The preferred pool.
+        pool: PoolName,
+        /// Reason for the failback.
+        reason: String,
+    },
 }
 
 impl GuidanceChange {
@@ -286,6 +317,7 @@ impl GuidanceChange {
             Self::RuleOverridden { .. } => "rule.overridden",
             Self::DrainWithheld { .. } => "drain.withheld",
             Self::SwitchoverRequested { .. } => "switchover.requested",
+            Self::FailedBack { .. } => "failback.requested",
         }
     }
 }
@@ -307,6 +339,9 @@ impl fmt::Display for GuidanceChange {
             Self::SwitchoverRequested { pool, force, reason } => {
                 let how = if *force { "forced" } else { "requested" };
                 write!(f, "a switchover to pool {pool} was {how} ({reason})")
+            }
+            Self::FailedBack { pool, reason } => {
+                write!(f, "a failback to pool {pool} was requested ({reason})")
             }
             Self::RuleOverridden { rule, problem } => {
                 write!(f, "safety rule {rule} was overridden ({problem})")
@@ -357,6 +392,15 @@ pub enum SteerRequest {
         /// `true` skips the preconditions and the demotion, and may lose data.
         force: bool,
     },
+    /// Fails over, fails back, drains or undrains: completely, or not at all.
+    Move {
+        /// Where the traffic should be.
+        goal: TrafficGoal,
+        /// Duration of a failover or a drain; 24 hours by default.
+        lasting: Option<Duration>,
+        /// Ticket in which the work is followed up; may be empty.
+        ticket: String,
+    },
 }
 
 impl SteerRequest {
@@ -367,6 +411,7 @@ impl SteerRequest {
             Self::Approve(_) => "approve_move",
             Self::Unplace => "end_placement",
             Self::Switchover { .. } => "switchover",
+            Self::Move { goal, .. } => goal.label(),
         }
     }
 }

@@ -83,6 +83,8 @@ pub struct View {
     pub approvals: Arc<crate::access::approvals::Approvals>,
     /// Resources that were changed outside their sets.
     pub drift: Arc<crate::resources::drift::Drifts>,
+    /// The last evacuation of each region.
+    pub evacuations: crate::recovery::evacuation::Evacuations,
     /// Sealing keys of the agents, and the one that seals.
     pub sealing: Arc<crate::access::sealing::SealingState>,
     /// What this region group has from the global group.

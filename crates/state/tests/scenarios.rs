@@ -21,6 +21,7 @@ mod resources;
 mod revisions;
 mod tokens;
 mod trace;
+mod traffic;
 mod walks;
 mod world;
 

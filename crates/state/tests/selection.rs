@@ -12,11 +12,10 @@ use std::time::Duration;
 
 use holdfast_failover::decision::{Basis, Footing, Selection};
 use holdfast_failover::host_names::Hosts;
+use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelector};
+use holdfast_failover::pipeline::{Inputs, Limits, Previous, decide};
 use holdfast_failover::quorum::Verdict;
-use holdfast_failover::selection::{
-    Admission, Automatic, Brakes, Decision, Departures, Families, Inputs, SelectionConstraints,
-    decide,
-};
+use holdfast_failover::selection::{Admission, Automatic, Decision, Families};
 use holdfast_types::spec::{
     Address, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, Service, ServiceContext,
     ServiceDns,
@@ -98,8 +97,6 @@ struct World<const N: usize> {
     enforcing: Service,
     observing: Service,
     hosts: Hosts,
-    /// Three departures of `e1` within the hold-down.
-    flapping: BTreeMap<EndpointName, Departures>,
 }
 
 /// What earlier decisions came to.
@@ -183,12 +180,10 @@ fn orders_and_brakes(turn: usize) -> impl Iterator<Item = (Order, Brake)> {
 impl<const N: usize> World<N> {
     fn new(names: [&str; N]) -> Self {
         let names = names.map(|name| EndpointName::new(name).expect("a name"));
-        let times = [3, 2, 1].map(|seconds| Timestamp(NOW.0 - 1000 * seconds));
         Self {
             us: PoolName::new("us").expect("a name"),
             enforcing: service(&names, Mode::Enforce),
             observing: service(&names, Mode::Observe),
-            flapping: BTreeMap::from([(names[0].clone(), Departures::at(times.into()))]),
             names,
             hosts: Hosts::default(),
         }
@@ -237,7 +232,8 @@ fn footing(name: &str, (judged, stale): Standing, (order, brake): (Order, Brake)
     let since = if brake == Brake::HoldDown { A_SECOND_AGO } else { DAYS_AGO };
     let up = judged == Verdict::Up && !stale;
     let up_since = up.then_some(since);
-    let mut footing = Footing { judged, stale, up_since, ..Footing::default() };
+    let flapping = brake == Brake::HoldDown && name == "e1";
+    let mut footing = Footing { judged, stale, up_since, flapping, ..Footing::default() };
     match order {
         Order::DrainE1 => footing.drained = name == "e1",
         Order::DrainEu => footing.drained = name.starts_with('e'),
@@ -274,32 +270,47 @@ impl<'a, const N: usize> Case<'a, N> {
     }
 
     fn decide_as(&self, declared: bool, automatic: &Automatic, current: &Selection) -> Decision {
-        let World { us, enforcing, observing, flapping, .. } = self.world;
-        let (steady, moves) = (BTreeMap::new(), [A_SECOND_AGO]);
+        let World { enforcing, observing, hosts, .. } = self.world;
         let brake = |one: Brake| self.brake == one;
+        let moves = [A_SECOND_AGO];
         decide(&Inputs {
             spec: if brake(Brake::Observe) { observing } else { enforcing },
-            declared,
-            automatic,
-            footings: &self.footings,
-            pin: (self.order == Order::PinUs).then_some((us, OverrideId(1))),
-            current,
-            last_good: None,
-            departures: Some(if brake(Brake::HoldDown) { flapping } else { &steady }),
-            version_8: true,
-            version_9: true,
-            version_15: true,
-            families: Some(Families { hosts: &self.world.hosts, allows_cname: true }),
-            brakes: Brakes {
-                at: NOW,
-                paused_until: brake(Brake::Paused).then_some(NOW + HOUR),
-                warm_up_until: if brake(Brake::WarmUp) { NOW + HOUR } else { Timestamp(0) },
+            is_edited: declared,
+            families: Families { hosts, allows_cname: true },
+            health: &self.footings,
+            overrides: &self.overrides(),
+            previous: Previous {
+                memory: automatic,
+                answer: current,
+                last_good: None,
                 moves: if brake(Brake::Cooldown) { &moves } else { &[] },
-                group_full_until: brake(Brake::GroupFull).then_some(NOW + HOUR),
-                held_pools: &BTreeMap::new(),
             },
-            guide: SelectionConstraints::default(),
+            limits: Limits {
+                warm_up_until: if brake(Brake::WarmUp) { NOW + HOUR } else { Timestamp(0) },
+                budget_full_until: brake(Brake::GroupFull).then_some(NOW + HOUR),
+                ..Limits::default()
+            },
+            now: NOW,
         })
+    }
+
+    /// The pin and the pause; the other overrides are part of the endpoints' health.
+    fn overrides(&self) -> Vec<Intent> {
+        let record = |effect, selector| Intent {
+            owner: IntentOwner::Override(OverrideId(1)),
+            selector,
+            effect,
+            start: NOW,
+            expiry: Some(NOW + HOUR),
+            actor: String::new(),
+            reason: String::new(),
+            obstacle: None,
+        };
+        let pin = (self.order == Order::PinUs)
+            .then(|| record(IntentEffect::Pin, IntentSelector::pool(&self.world.us)));
+        let pause = (self.brake == Brake::Paused)
+            .then(|| record(IntentEffect::HoldAll, IntentSelector::Service));
+        pin.into_iter().chain(pause).collect()
     }
 
     /// The rules that decisions from these states break, each with the state.
@@ -494,7 +505,10 @@ impl<'a, const N: usize> Course<'a, N> {
             ),
             (
                 "what flaps waits for the hold-down, while others of its pool serve",
-                can_stay && active(before) == "eu" && brake(Brake::HoldDown),
+                can_stay
+                    && active(before) == "eu"
+                    && brake(Brake::HoldDown)
+                    && self.any(|one| one.name != "e1" && one.is_in("eu") && one.lives()),
                 !self.any(|one| one.name == "e1" && one.is_served && !one.was_served),
             ),
         ]

@@ -223,3 +223,6 @@ pub const EXPECTED_DOWNTIME: u32 = 19;
 pub const FAILURE_RATIO: u32 = 19;
 /// Only a host name that a declaration adds inherits the addresses of removed endpoints.
 pub const NEW_NAMES_INHERIT: u32 = 19;
+/// The pipeline decides from override records; traffic commands are atomic, evacuations are
+/// stored, and overrides and health follow a rename.
+pub const OVERRIDE_RECORDS: u32 = 19;

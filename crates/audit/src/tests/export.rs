@@ -71,6 +71,7 @@ fn rich_events() -> Vec<Event> {
         expires_at: Timestamp(2),
         ticket: String::new(),
         failover: false,
+        target: None,
     };
     let pause = Pause {
         actor: "a".into(),

@@ -41,14 +41,10 @@ impl Selector<'_> {
     fn use_room(&self, course: &mut DecisionContext, cause: Option<Cause>) {
         let Some(room) = self.inputs.guide.room else { return };
         let used = self.removed(self.inputs.current, &course.selection);
-        let dead = course.selection.served.iter().filter(|one| {
-            let footing = self.footing(&one.endpoint);
-            is_out(footing, footing.known())
-        });
-        let exempt = dead.clone().filter(|one| self.is_exempt_removal(one));
-        let limited = dead.filter(|one| !self.is_exempt_removal(one));
-        let leaving = limited.take(room.endpoints.saturating_sub(used)).chain(exempt);
-        let leaving: BTreeSet<&EndpointName> = leaving.map(|one| &one.endpoint).collect();
+        let served = course.selection.served.iter().map(|one| &one.endpoint);
+        let dead = served.filter(|name| is_out(self.footing(name), self.footing(name).known()));
+        let leaving: BTreeSet<&EndpointName> =
+            dead.take(room.endpoints.saturating_sub(used)).collect();
         let next = self.without(course, |name, _| leaving.contains(name));
         self.attempt(course, next, cause, |reach| self.departure_gate(reach, 0));
     }

@@ -4,6 +4,7 @@
 
 use alloc::vec::Vec;
 
+use holdfast_types::id::EndpointName;
 use holdfast_types::spec::{Mode, Pool};
 use holdfast_types::time::Timestamp;
 
@@ -82,20 +83,19 @@ impl Selector<'_> {
         };
         let stays = |one: &Served| to.served.iter().any(|it| it.endpoint == one.endpoint);
         let leaves = |one: &&Served| self.is_found_down(one) && !stays(one) && !is_ordered_out(one);
-        from.served.iter().filter(leaves).filter(|one| !self.is_exempt_removal(one)).count()
-    }
-
-    /// Returns `true` if an endpoint leaves without limits, because its whole pool is down.
-    pub(super) fn is_exempt_removal(&self, one: &Served) -> bool {
-        let is_dead =
-            |pool: &Pool| !pool.endpoints.iter().any(|it| self.given_footing(&it.name).can_serve());
-        self.inputs.guide.exempts_outages && self.pool(&one.pool).is_some_and(is_dead)
+        from.served.iter().filter(leaves).count()
     }
 
     /// Checks the brakes for an endpoint that returns to the answer of its own pool.
-    pub(super) fn readmission_gate(&self, damped_until: Option<Timestamp>) -> Option<Held> {
-        let damped = damped_until.map(|until| (BlockReason::HoldDown, Some(until)));
-        self.departure_gate(Reach::Within, 0).or(damped)
+    pub(super) fn readmission_gate(&self, name: &EndpointName) -> Option<Held> {
+        let hold_down = self.inputs.spec.failover.hold_down;
+        let at = self.inputs.brakes.at;
+        let settled = self.footing(name).up_since.unwrap_or(at) + hold_down;
+        let departures = self.inputs.departures.and_then(|all| all.get(name));
+        let flaps = self.footing(name).flapping
+            || departures.is_some_and(|departures| departures.flaps(hold_down));
+        let held = || (flaps && at < settled).then_some((BlockReason::HoldDown, Some(settled)));
+        self.departure_gate(Reach::Within, 0).or_else(held)
     }
 
     /// Checks the maintenance windows that hold returns to a pool back.

@@ -1,4 +1,7 @@
-//! Selection: decides which endpoints are served, and records the reasons.
+//! The selector of logic versions 1 to 18, and the stored types that it shares with its successor,
+//! the [pipeline](crate::pipeline).
+//!
+//! **Frozen.** Old logs must replay to the same bytes, so no decision here may change.
 //!
 //! A service has an *automatic state*: its admitted endpoints and the pool in charge. Verdicts
 //! change that state, and orders of operators apply on top of it. So an order takes effect at once,
@@ -18,8 +21,8 @@
 //! first recovery is a rescue and waits like a departure.
 //!
 //! Within a pool no budget counts. A dead endpoint leaves at once and comes back as soon as it is
-//! up, unless it is flapping ([`crate::flapping`]; before logic version 19 also by its
-//! [`Departures`]). Changes that no client can see need no gate at all. Logic version 1 has
+//! up, unless it has left [`Departures::MOST`] times within the hold-down or is flapping
+//! ([`crate::flapping`]). Changes that no client can see need no gate at all. Logic version 1 has
 //! the gates of a move there as well, and lets a return skip the hold-down when most of a pool is out.
 //!
 //! A plan can prefer another pool, or give one a share of the answers ([`SelectionConstraints`]). A mode, a plan
@@ -37,7 +40,6 @@
 //! Invariants: no move leads to something that is not up. A service with endpoints never has an
 //! empty answer; `fail_closed` gives SERVFAIL instead.
 
-mod damping;
 mod depart;
 mod departures;
 mod families;
@@ -65,6 +67,7 @@ pub use departures::Departures;
 pub use families::Families;
 pub use project::serve;
 use selector::Selector;
+pub(crate) use shares::divided;
 
 /// Automatic state of a service, which follows from the decisions so far without operators' orders.
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -152,10 +155,6 @@ pub struct SelectionConstraints<'a> {
     pub room: Option<RemovalRoom>,
     /// Endpoints that only a manual failover drains; they serve before other drained endpoints.
     pub spares: &'a [EndpointName],
-    /// `true` if leaving a failed pool is exempt from the group's budgets and from panic.
-    pub exempts_outages: bool,
-    /// `true` if damping keeps at most half of the healthy endpoints out.
-    pub bounds_damping: bool,
 }
 
 /// Brakes for automatic moves at one moment.
@@ -300,12 +299,7 @@ impl Selector<'_> {
             }
             _ => cause,
         });
-        let is_exempt = self.inputs.guide.exempts_outages
-            && reach != Reach::Within
-            && cause == Some(Cause::Failed);
-        let held =
-            gate(reach).filter(|(reason, _)| !is_exempt || *reason != BlockReason::GroupBudget);
-        let held = held.or_else(|| self.approval_gate(&course.selection, &wanted));
+        let held = gate(reach).or_else(|| self.approval_gate(&course.selection, &wanted));
         match held.or_else(|| self.removal_gate(&course.selection, &wanted)) {
             Some((reason, until)) => {
                 if self.inputs.departures.is_some() {
@@ -316,7 +310,7 @@ impl Selector<'_> {
             None => {
                 course.automatic = next;
                 course.selection = wanted;
-                let known = course.cause.filter(|cause| *cause != Cause::Judged && !is_exempt);
+                let known = course.cause.filter(|cause| *cause != Cause::Judged);
                 course.cause = known.or(cause).or(course.cause);
             }
         }

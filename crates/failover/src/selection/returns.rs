@@ -94,10 +94,9 @@ impl Selector<'_> {
             self.attempt(course, next, Cause::Recovered, |reach| self.departure_gate(reach, 0));
         } else {
             let short = self.is_short(pool, course);
-            let damped_until = self.damped_until(pool, endpoint, &course.automatic);
             let is_failback = course.selection.family_pool().is_some();
             self.attempt(course, next, Cause::Recovered, |reach| match reach {
-                Reach::Within => self.readmission_gate(damped_until),
+                Reach::Within => self.readmission_gate(&endpoint.name),
                 Reach::Away => self.departure_gate(reach, 0),
                 Reach::Between if is_failback => self.failback_gate(pool, since),
                 Reach::Between if short => {

@@ -54,7 +54,7 @@ impl Selector<'_> {
 }
 
 /// Divides a share among endpoints: by their weights if these count and some has one, else equally.
-pub(super) fn divided(mut served: Vec<Served>, share: u8, by_weight: bool) -> Vec<Served> {
+pub(crate) fn divided(mut served: Vec<Served>, share: u8, by_weight: bool) -> Vec<Served> {
     let by_weight = by_weight && served.iter().any(|one| one.weight > 0);
     let weight = |one: &Served| if by_weight { u64::from(one.weight) } else { 1 };
     let sum: u64 = served.iter().map(weight).sum();

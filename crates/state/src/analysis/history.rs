@@ -178,6 +178,7 @@ mod tests {
             set_at: Timestamp(1),
             expires_at: Timestamp(9),
             failover: false,
+            target: None,
         }
     }
 

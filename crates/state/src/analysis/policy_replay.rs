@@ -28,6 +28,7 @@ use core::time::Duration;
 
 use holdfast_failover::decision::Cause;
 use holdfast_failover::overrides::Pause;
+use holdfast_failover::overrides::TrafficGoal;
 use holdfast_failover::pauses::PausedPart;
 use holdfast_failover::placement::{GuidanceChange, SteerRequest};
 use holdfast_failover::quorum::Verdict;
@@ -273,6 +274,16 @@ impl PolicyReplay {
     fn follow_order(&mut self, event: &Event) {
         let reason = String::from(REASON);
         let command = match event {
+            Event::OverrideSet(order) if order.target.is_some() => Command::Steer {
+                service: order.service.clone(),
+                request: SteerRequest::Move {
+                    goal: TrafficGoal::Failover(order.target.clone()),
+                    lasting: Some(order.expires_at.since(order.set_at)),
+                    ticket: String::new(),
+                },
+                reason,
+                overriding: Vec::new(),
+            },
             Event::OverrideSet(order) if order.failover => Command::Steer {
                 service: order.service.clone(),
                 request: SteerRequest::Order {

@@ -7,8 +7,8 @@
 use alloc::collections::BTreeSet;
 
 use holdfast_types::logic_version::{
-    ALERTING, CNAME_FLATTENING, DURABLE_WRITERS, EARLY_WARNINGS, ENDPOINT_EXCLUSIONS, RBAC,
-    RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
+    ALERTING, CNAME_FLATTENING, DURABLE_WRITERS, EARLY_WARNINGS, ENDPOINT_EXCLUSIONS,
+    OVERRIDE_RECORDS, RBAC, RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
 };
 use holdfast_types::name::DnsName;
 use holdfast_types::stored;
@@ -48,6 +48,9 @@ impl State {
         }
         if comes(DURABLE_WRITERS) {
             self.adopt_writers();
+        }
+        if comes(OVERRIDE_RECORDS) {
+            self.migrate_evacuations();
         }
         if comes(RECOVERY_SERIAL_SKIP) && self.data.generation > 0 {
             // By older rules, a recovery skips no serials.

@@ -3,26 +3,25 @@
 //! A service's selection changes at most once per entry, so the entry's index can name its epoch.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_failover::combine;
-use holdfast_failover::decision::{Basis, BlockReason, Cause, Footing, Selection};
+use holdfast_failover::decision::{Basis, BlockReason, Cause, Selection};
+use holdfast_failover::intent::Intent;
 use holdfast_failover::observation::ObserverState;
-use holdfast_failover::overrides::{Order, Override};
+use holdfast_failover::pipeline::Limits;
 use holdfast_failover::quorum::Verdict;
-use holdfast_failover::selection::{
-    Admission, Blocked, Brakes, Decision, Families, Inputs, SelectionConstraints, decide,
-};
-use holdfast_types::id::{EndpointName, Epoch, OverrideId, PoolName, ServiceId};
+use holdfast_failover::selection::{Blocked, Decision};
+use holdfast_types::id::{EndpointName, Epoch, ServiceId};
 use holdfast_types::logic_version::{
-    BOUNDED_DAMPING, BUDGET_ON_RECOVERY, BUDGETS_BY_TIER, DRAINED_BEFORE_DOWN, DUAL_STACK,
-    JOINT_READMISSION, POOL_MOVES_ONLY, RECOVERY_PLANS,
+    BOUNDED_DAMPING, BUDGETS_BY_TIER, OVERRIDE_RECORDS, POOL_MOVES_ONLY, RECOVERY_PLANS,
 };
-use holdfast_types::spec::{AddressFamily, AllDown, Endpoint, Policy, Pool, Service, Settings};
+use holdfast_types::spec::{AddressFamily, AllDown, Settings};
 use holdfast_types::time::Timestamp;
 
+use super::decide::{Decided, Occasion};
+use super::frozen_selector::note_departures;
 use super::reroutes::RerouteContext;
 use super::writers::Proposal;
 use crate::log::event::Event;
@@ -72,76 +71,41 @@ impl State {
         touch: Touch,
         stale: &BTreeSet<EndpointName>,
     ) {
-        let at = self.data.at;
-        let group_full_until = self.move_budget_wait(id);
-        let orders: Vec<Override> = self.orders_of(id).cloned().collect();
+        let budget_full_until = self.move_budget_wait(id);
         let (covered, recheck) = self.settle_windows_and_faults(work, id);
+        let Some(service) = self.data.services.get(id) else { return };
         let leader = self.leader_of_moves(id);
-        let stored = self.data.services.get(id);
-        let is_approved =
-            touch == Touch::Approved || stored.is_some_and(|it| it.has_approved_switchover());
-        let allows_cname = stored.is_some_and(|it| it.allows_cname(&self.data));
-        let spares = &self.spares(id, &orders);
-        let hold = self.hold_of(id, leader);
+        let limits = Limits {
+            warm_up_until: self.data.warm_up_until,
+            budget_full_until,
+            removals: self.removal_room(id),
+            exempts_outages: self.data.settings.exempt_outages,
+            hold: self.hold_of(id, leader),
+            approved: None,
+            confines_fail_open: leader.is_some() || service.spec.failover.prevent_cross_region,
+        };
+        let is_approved = touch == Touch::Approved || service.has_approved_switchover();
+        let occasion = Occasion { touch, stale, is_approved, limits };
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
-        let paused_until = self.paused_until(id);
-        let room = self.removal_room(id);
-        let version = self.data.logic_version;
-        let decision = self.change_service(id, |service, data| {
-            forget_old_moves(service, at);
-            let mut footings = footings_of(service, &orders, stale, &covered.drained);
-            service.apply_roles(&mut footings);
-            let pin = pin_of(&service.spec, &orders);
-            service.lay_guidance(&mut footings, pin.map(|(pool, _)| pool), leader);
-            service.apply_ejections(work, &mut footings, pin.map(|(pool, _)| pool), at);
-            service.prefer_ready_standbys(&mut footings);
-            if paused_until.is_none() {
-                service.lead_to_placed_pool(&footings);
-            }
-            let held = service.blocked.as_ref().filter(|_| is_approved);
-            let approved = held.and_then(|blocked| service.selection.approval(&blocked.wanted));
-            // The approval of one address family's move leaves the other family held.
-            let hold =
-                hold.filter(|_| !is_approved || approved.is_some_and(|it| it.family.is_some()));
-            let stays = leader.is_some() || service.spec.failover.prevent_cross_region;
-            let guide = SelectionConstraints {
-                exempts_outages: data.settings.exempt_outages,
-                bounds_damping: version >= BOUNDED_DAMPING,
-                ..service.guide(version)
-            };
-            let decision = decide(&Inputs {
-                spec: &service.spec,
-                declared: touch == Touch::Declared,
-                automatic: &service.automatic,
-                footings: &footings,
-                pin,
-                current: &service.selection,
-                last_good: service.last_good.as_deref(),
-                departures: (version >= POOL_MOVES_ONLY).then_some(&service.departures),
-                version_8: version >= DRAINED_BEFORE_DOWN,
-                version_9: version >= JOINT_READMISSION,
-                version_15: version >= BUDGET_ON_RECOVERY,
-                families: (version >= DUAL_STACK)
-                    .then_some(Families { hosts: &service.hosts, allows_cname }),
-                brakes: Brakes {
-                    at,
-                    paused_until,
-                    warm_up_until: *data.warm_up_until,
-                    moves: &service.moves,
-                    group_full_until,
-                    held_pools: &covered.held,
-                },
-                guide: SelectionConstraints { hold, stays, approved, room, spares, ..guide },
-            });
-            (service.with_role_cause(decision), footings)
-        });
-        let Some((mut decision, footings)) = decision else { return };
+        let decided = match self.data.logic_version >= OVERRIDE_RECORDS {
+            true => self.run_pipeline(work, id, &occasion),
+            false => self.run_frozen_selector(id, &occasion, &covered),
+        };
+        let Some(Decided { mut decision, health, former_records }) = decided else { return };
         decision.recheck = [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
-        self.follow_writer(work, id, &Proposal { footings: &footings, is_approved }, &mut decision);
-        self.take(work, id, touch, decision);
-        self.settle_readers(work, id, &footings);
-        self.settle_routes(work, id, &RerouteContext { footings, held_pools: covered.held });
+        self.follow_writer(work, id, &Proposal { footings: &health, is_approved }, &mut decision);
+        // New names are a new answer too, with an epoch of its own.
+        if let Some(published) = work.before_rename.remove(id) {
+            self.change_service(id, |service, _| service.selection = published);
+        }
+        self.take(work, id, touch, decision, &former_records);
+        self.settle_readers(work, id, &health);
+        self.settle_routes(
+            work,
+            id,
+            &RerouteContext { footings: health, held_pools: covered.held },
+        );
     }
 
     /// Returns what windows may do to a service, and when to ask again. Ends a fault that must yield.
@@ -160,29 +124,6 @@ impl State {
         (covered, recheck)
     }
 
-    /// Returns the endpoints that a manual failover drains, and no other override, window or plan.
-    fn spares(&self, id: &ServiceId, orders: &[Override]) -> Vec<EndpointName> {
-        if !orders.iter().any(|order| order.failover) {
-            return Vec::new();
-        }
-        let service = self.data.services.get(id).filter(|it| it.spec.policy == Policy::Failover);
-        let Some(service) = service else { return Vec::new() };
-        let (spec, guidance) = (&service.spec, &service.guidance);
-        let is_spare = |(pool, one): &(&Pool, &Endpoint)| {
-            let drains = |order: &&Override| match &order.order {
-                Order::Drain(scope) => scope.covers(&one.name, Some(&pool.name)),
-                Order::Pin(_) | Order::ForceUp(_) | Order::ForceDown(_) | Order::LowerTtl(_) => {
-                    false
-                }
-            };
-            orders.iter().any(|order| drains(&order))
-                && orders.iter().filter(drains).all(|order| order.failover)
-                && !guidance.drains(&pool.name)
-                && !guidance.window_drains.contains(&one.name)
-        };
-        spec.endpoints().filter(is_spare).map(|(_, one)| one.name.clone()).collect()
-    }
-
     /// Applies a decision: stores it, raises the epoch if the answer changed, and records the
     /// events.
     fn take(
@@ -191,6 +132,7 @@ impl State {
         id: &ServiceId,
         touch: Touch,
         decision: Decision,
+        former_records: &[Intent],
     ) {
         let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
         let pools_only = self.data.logic_version >= POOL_MOVES_ONLY;
@@ -198,11 +140,7 @@ impl State {
             decision;
         self.count_removals(removed);
         let steps = self.published.share_steps(&steps);
-        let cause = cause.unwrap_or(match touch {
-            Touch::Declared | Touch::Resolved => Cause::Declared,
-            // Without a cause of its own the answer follows only an order, even one that had to wait for a verdict.
-            Touch::Ordered | Touch::Approved | Touch::Observed => Cause::Ordered,
-        });
+        let cause = cause.unwrap_or(default_cause(touch));
         let reported = if cause == Cause::Ordered && self.is_failover_by_plan(id, &selection) {
             Cause::Failed
         } else {
@@ -238,6 +176,9 @@ impl State {
             if shifts && *data.logic_version >= RECOVERY_PLANS {
                 service.guidance.shifted_at = Some(at);
             }
+            if *data.logic_version >= OVERRIDE_RECORDS {
+                service.note_move(cause, from.active.clone(), former_records);
+            }
             let event = Event::SelectionChanged {
                 epoch: service.epoch,
                 trouble_since: trouble_since(service, &from, reported),
@@ -261,6 +202,14 @@ impl State {
     }
 }
 
+/// Returns the cause of a change that is not automatic, even if it had to wait for a verdict.
+fn default_cause(touch: Touch) -> Cause {
+    match touch {
+        Touch::Declared | Touch::Resolved => Cause::Declared,
+        Touch::Ordered | Touch::Approved | Touch::Observed => Cause::Ordered,
+    }
+}
+
 /// Drops the spare capacity of a selection, because each service keeps its own for long.
 fn compact(selection: Selection) -> Selection {
     let is_compact =
@@ -277,22 +226,6 @@ pub(super) fn count_move(moves: &mut VecDeque<Timestamp>, at: Timestamp) {
     }
 }
 
-/// Records the departure of endpoints that left the answer because they are down.
-///
-/// `from` is the former selection, if it differs.
-fn note_departures(service: &mut ServiceState, from: Option<&Selection>, at: Timestamp) {
-    let ServiceState { spec, automatic, departures, .. } = service;
-    departures.retain(|name, _| spec.endpoint(name).is_some());
-    let Some(from) = from else { return };
-    let left = |name: &EndpointName| automatic.admission.get(name) == Some(&Admission::Out);
-    let stays = |name: &EndpointName| {
-        service.selection.served.iter().any(|served| served.endpoint == *name)
-    };
-    for one in from.served.iter().filter(|one| left(&one.endpoint) && !stays(&one.endpoint)) {
-        departures.entry(one.endpoint.clone()).or_default().note(at);
-    }
-}
-
 /// Returns `true` if something served is up, so `last_known_good` should remember the selection.
 fn is_good(service: &ServiceState) -> bool {
     let up = |name| {
@@ -301,71 +234,6 @@ fn is_good(service: &ServiceState) -> bool {
     service.selection.basis != Basis::AllDown
         && !service.selection.is_all_down_in(AddressFamily::Ipv4)
         && service.selection.served.iter().any(|one| up(&one.endpoint))
-}
-
-/// Drops moves that the budget does not count, but keeps the last one for the cooldown.
-fn forget_old_moves(service: &mut ServiceState, at: Timestamp) {
-    let rules = &service.spec.failover;
-    let last = service.moves.last().copied();
-    service.moves.retain(|&moved| {
-        moved + rules.window > at || Some(moved) == last && moved + rules.cooldown > at
-    });
-}
-
-/// Returns the verdict and orders of each endpoint.
-fn footings_of(
-    service: &ServiceState,
-    orders: &[Override],
-    stale: &BTreeSet<EndpointName>,
-    window_drains: &BTreeSet<EndpointName>,
-) -> BTreeMap<EndpointName, Footing> {
-    let footing = |(name, state): (&EndpointName, &EndpointState)| {
-        let declared = if orders.is_empty() { None } else { service.spec.endpoint(name) };
-        let pool = declared.map(|(pool, _)| &pool.name);
-        let stale = stale.contains(name);
-        let up = state.verdict == Verdict::Up && !stale;
-        let rules = &service.spec.failover;
-        let lengthened = state.flaps.hold_down(rules).saturating_sub(rules.hold_down);
-        let mut footing = Footing {
-            judged: state.verdict,
-            drained: window_drains.contains(name),
-            up_since: up.then(|| state.since + lengthened),
-            stale,
-            flapping: state.flaps.is_flapping(),
-            weight_percent: combine::weight_percent(&service.spec, state.verdicts()),
-            ..Footing::default()
-        };
-        for order in orders {
-            match &order.order {
-                Order::ForceUp(scope) if scope.covers(name, pool) => {
-                    footing.forced = Some(Verdict::Up);
-                    let since = footing.up_since.unwrap_or(order.set_at);
-                    footing.up_since = Some(since.min(order.set_at));
-                }
-                Order::ForceDown(scope) if scope.covers(name, pool) => {
-                    footing.forced = Some(Verdict::Down);
-                }
-                Order::Drain(scope) if scope.covers(name, pool) => footing.drained = true,
-                Order::Pin(_)
-                | Order::ForceUp(_)
-                | Order::ForceDown(_)
-                | Order::Drain(_)
-                | Order::LowerTtl(_) => {}
-            }
-        }
-        (name.clone(), footing)
-    };
-    service.endpoints.iter().map(footing).collect()
-}
-
-/// Returns the pin in force: the last one on a pool with an endpoint.
-fn pin_of<'a>(spec: &Service, orders: &'a [Override]) -> Option<(&'a PoolName, OverrideId)> {
-    let populated =
-        |name: &PoolName| spec.pools.iter().any(|p| p.name == *name && !p.endpoints.is_empty());
-    orders.iter().rev().find_map(|order| match &order.order {
-        Order::Pin(pool) => populated(pool).then_some((pool, order.id)),
-        Order::ForceUp(_) | Order::ForceDown(_) | Order::Drain(_) | Order::LowerTtl(_) => None,
-    })
 }
 
 fn note_blocked(
@@ -446,7 +314,7 @@ mod tests {
         };
         let (index, entry) = (state.index() + 1, entry(Command::AdvanceTime));
         let mut work = ApplyContext::new(index, &entry);
-        state.take(&mut work, &id, Touch::Observed, decision);
+        state.take(&mut work, &id, Touch::Observed, decision, &[]);
         state.chain(work).into_iter().map(|record| record.content.event).collect()
     }
 

@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeSet;
 
-use holdfast_failover::overrides::Order;
+use holdfast_failover::pipeline::avoidance;
 use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::EXPECTED_DOWNTIME;
 use holdfast_types::spec::Mode;
@@ -35,13 +35,11 @@ impl State {
             return None;
         }
         let service = self.data.services.get(id)?;
-        let drained = service.spec.endpoints().filter(|(pool, endpoint)| {
-            service.guidance.drains(&pool.name)
-                || self.orders_of(id).any(|order| match &order.order {
-                    Order::Drain(scope) => scope.covers(&endpoint.name, Some(&pool.name)),
-                    _ => false,
-                })
-        });
+        let records = self.commanded_intents(service);
+        let drained = service
+            .spec
+            .endpoints()
+            .filter(|(pool, endpoint)| avoidance(&records, &pool.name, &endpoint.name).is_some());
         let mut planned = self.in_maintenance(&service.spec);
         planned.extend(drained.map(|(_, endpoint)| endpoint.name.clone()));
         let is_observed_only = service.spec.failover.mode == Mode::Observe;

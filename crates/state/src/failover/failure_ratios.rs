@@ -8,9 +8,11 @@ use alloc::vec::Vec;
 
 use holdfast_failover::decision::Footing;
 use holdfast_failover::ejection::{self, Candidate};
+use holdfast_failover::intent::{Intent, Precedence};
 use holdfast_failover::observation::ObserverState;
+use holdfast_failover::pipeline::{avoidance, pin_in_force};
 use holdfast_failover::quorum::Verdict;
-use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::id::EndpointName;
 use holdfast_types::spec::{AddressFamily, Service};
 use holdfast_types::time::Timestamp;
 
@@ -66,10 +68,10 @@ impl ServiceState {
         &mut self,
         work: &mut ApplyContext<'_>,
         footings: &mut BTreeMap<EndpointName, Footing>,
-        pin: Option<&PoolName>,
+        records: &[Intent],
         at: Timestamp,
     ) {
-        let chosen = self.choose_ejections(footings, pin);
+        let chosen = self.choose_ejections(footings, records);
         for (name, endpoint) in &mut self.endpoints {
             let Some(footing) = footings.get_mut(name) else { continue };
             // An endpoint that fails many probes is down now and then, which ends no ejection.
@@ -97,15 +99,23 @@ impl ServiceState {
     fn choose_ejections(
         &self,
         footings: &BTreeMap<EndpointName, Footing>,
-        pin: Option<&PoolName>,
+        records: &[Intent],
     ) -> BTreeSet<EndpointName> {
         if !self.endpoints.values().any(|one| one.verdict == Verdict::Up && one.is_failing()) {
             return BTreeSet::new();
         }
+        let pin = pin_in_force(&self.spec, records).map(|(_, pool)| &pool.name);
         let allowed =
             self.spec.endpoints().filter(|(pool, _)| pin.is_none_or(|it| *it == pool.name));
         let candidates = allowed.filter_map(|(pool, endpoint)| {
-            footings.get(&endpoint.name).filter(|it| it.can_serve() && it.forced.is_none())?;
+            footings
+                .get(&endpoint.name)
+                .filter(|it| it.judged == Verdict::Up && it.forced.is_none())?;
+            // What a manual failover has left can still replace its failing target.
+            let avoided_by = avoidance(records, &pool.name, &endpoint.name);
+            if avoided_by.is_some_and(|record| record.precedence() != Precedence::Failover) {
+                return None;
+            }
             let state = self.endpoints.get(&endpoint.name)?;
             let failure_percent = state.failure_percent(&self.spec);
             Some(Candidate {

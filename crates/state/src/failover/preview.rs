@@ -20,7 +20,7 @@ use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Mode, RecordData, Settings};
 
 use crate::log::command::{Actor, Command, Entry, Rejection};
-use crate::pipeline::ApplyContext;
+use crate::pipeline::{ApplyContext, Touch};
 use crate::regions::registry::Ownership;
 use crate::validate::not_found;
 use crate::view::publish::zone_of;
@@ -40,7 +40,12 @@ pub struct AnswerChange {
 
 impl AnswerChange {
     /// Returns the change of a name between two views, if there is one.
-    fn between(name: &DnsName, before: &View, after: &View, is_uncached: bool) -> Option<Self> {
+    pub(super) fn between(
+        name: &DnsName,
+        before: &View,
+        after: &View,
+        is_uncached: bool,
+    ) -> Option<Self> {
         let mut now = before.answers.of_service(name)?.clone();
         let mut then = after.answers.of_service(name)?.clone();
         if is_uncached {
@@ -121,13 +126,7 @@ impl State {
             reason: "a preview".into(),
             overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
         };
-        let entry = Entry {
-            at: self.data.at,
-            request_id: None,
-            actor: Actor::system(),
-            command,
-            digest: None,
-        };
+        let entry = Entry { command, ..self.trial_entry() };
         // Only the stages that decide answers run, so offline overrides survive a bug in monitoring.
         let mut work = ApplyContext::new(self.data.index + 1, &entry);
         *alone.data.unindexed().index = work.index;
@@ -137,8 +136,34 @@ impl State {
         Ok(alone.view())
     }
 
+    /// Returns an entry for a change that is only tried on a copy.
+    pub(super) fn trial_entry(&self) -> Entry {
+        Entry {
+            at: self.data.at,
+            request_id: None,
+            actor: Actor::system(),
+            command: Command::AdvanceTime,
+            digest: None,
+        }
+    }
+
+    /// Changes a copy of a service's data, and decides for it. Errors: the change is refused.
+    pub(crate) fn decide_after(
+        &mut self,
+        id: &ServiceId,
+        change: impl FnOnce(&mut Self, &mut ApplyContext<'_>) -> Result<(), Rejection>,
+    ) -> Result<(), Rejection> {
+        let entry = self.trial_entry();
+        let mut work = ApplyContext::new(self.data.index + 1, &entry);
+        *self.data.unindexed().index = work.index;
+        change(self, &mut work)?;
+        work.touch(id, Touch::Ordered);
+        self.evaluate_touched(&mut work);
+        Ok(())
+    }
+
     /// Returns the data that decides for a service. Errors: there is no such service.
-    pub(super) fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
+    pub(crate) fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
         let data = &*self.data;
         let mut service = data.services.get(id).ok_or_else(|| not_found("service", id))?.clone();
         // People ask where the answer ends up, and not for the withdrawal on the way.
@@ -149,7 +174,11 @@ impl State {
             let zone = without_records(data.zones.get(&apex)?);
             Some((apex, zone))
         });
-        let orders = data.overrides.iter().filter(|(_, order)| order.service == *id);
+        // The copy has neither a writer nor dependencies, so it could not find their obstacles.
+        let mut evacuations = data.evacuations.clone();
+        evacuations.retain(|region, _| {
+            service.evacuation_record(region).is_some_and(|it| it.obstacle.is_none())
+        });
         let kinds = [ResourceKind::Maintenance, ResourceKind::SafetyRule, ResourceKind::Switch];
         let windows = data.resources.iter().filter(|(key, _)| kinds.contains(&key.kind));
         let mut service = service.clone();
@@ -180,7 +209,8 @@ impl State {
             sweeps: data.sweeps.clone(),
             zones: zone.into_iter().collect::<BTreeMap<_, _>>(),
             services: [(id.clone(), service)].into(),
-            overrides: orders.map(|(id, order)| (*id, order.clone())).collect(),
+            overrides: self.orders_of(id).map(|order| (order.id, order.clone())).collect(),
+            evacuations,
             moves: data.moves.clone(),
             resources: windows.map(|(key, state)| (key.clone(), state.clone())).collect(),
             owners: data.owners.clone(),

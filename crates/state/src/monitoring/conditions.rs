@@ -103,11 +103,15 @@ pub fn conditions(data: &Snapshot) -> Conditions {
         let holding = journey.map(|journey| of_journey(data, &regions, name, journey));
         all.extend(holding.unwrap_or_default());
     }
-    for region in regions.troubled().filter(|_| data.logic_version >= EARLY_WARNINGS) {
+    for region in regions
+        .troubled()
+        .chain(data.evacuations.keys())
+        .filter(|_| data.logic_version >= EARLY_WARNINGS)
+    {
         let key = region_down(region.as_str());
         let below = all.values().filter(|condition| condition.causes.contains(&key));
         let worst = below.map(|condition| condition.severity).max().unwrap_or_default();
-        all.extend(of_region(&regions, region, worst, &rules.route));
+        all.extend(of_region(data, &regions, region, worst, &rules.route));
     }
     all.extend(data.zones.values().flat_map(|zone| of_zone(data, zone)));
     all.extend(of_objectives(data, data.objectives.keys()));

@@ -39,6 +39,7 @@ pub(crate) fn region_of(key: &AlertKey) -> Option<RegionName> {
 /// If no route takes `RegionDown`, people hear of each service, and nobody misses it. So there is none
 /// then, unless nobody has declared a route.
 pub(crate) fn of_region(
+    data: &crate::Snapshot,
     regions: &RegionIndex,
     region: &RegionName,
     worst: Severity,
@@ -51,7 +52,9 @@ pub(crate) fn of_region(
     if regions.is_down(region) && is_heard {
         holding.insert(region_down(region.as_str()), condition);
     }
-    if regions.is_evacuated(region) {
+    if regions.is_evacuated(region)
+        || data.evacuations.get(region).is_some_and(|it| it.is_in_force())
+    {
         let family = AlertFamily::RegionEvacuated;
         let condition = Condition::new(family, family.severity(None), labels);
         holding.insert(AlertKey::new(family.label(), region.as_str()), condition);
@@ -69,7 +72,7 @@ impl Monitor<'_> {
         for region in regions {
             let worst = self.index.alerts.worst_below(&region_down(region.as_str()));
             let route = &self.index.groups.rules.route;
-            let holding = of_region(&self.index.regions, &region, worst, route);
+            let holding = of_region(&self.data, &self.index.regions, &region, worst, route);
             self.compare(work, &format!("region/{region}"), holding);
         }
     }
@@ -79,6 +82,7 @@ impl State {
     /// Marks every region that is down or evacuated for a comparison.
     pub(crate) fn uncheck_regions(&mut self) {
         self.unchecked.regions.extend(self.index.regions.troubled().cloned());
+        self.unchecked.regions.extend(self.data.evacuations.keys().cloned());
     }
 
     /// Updates the health of regions, and marks the services of those that fail or recover.

@@ -19,7 +19,7 @@ use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::Cause;
+use holdfast_failover::decision::{Cause, Selection};
 use holdfast_types::id::{GroupId, ServiceId};
 use holdfast_types::logic_version::{EARLY_WARNINGS, MONITORING_ISOLATION};
 use holdfast_types::stored;
@@ -110,6 +110,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) touched: BTreeMap<ServiceId, Touch>,
     /// Calls of hooks that ended, until their owners take them.
     pub(crate) calls: Vec<EndedCall>,
+    /// Published answers of the services that the entry renamed, until they are decided.
+    pub(crate) before_rename: BTreeMap<ServiceId, Arc<Selection>>,
 }
 
 /// Actor to which an event is attributed.
@@ -138,7 +140,14 @@ pub(crate) enum Touch {
 
 impl<'a> ApplyContext<'a> {
     pub(crate) fn new(index: u64, entry: &'a Entry) -> Self {
-        Self { index, entry, happenings: Vec::new(), touched: BTreeMap::new(), calls: Vec::new() }
+        Self {
+            index,
+            entry,
+            happenings: Vec::new(),
+            touched: BTreeMap::new(),
+            calls: Vec::new(),
+            before_rename: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn emit(&mut self, service: Option<&ServiceId>, event: Event) {

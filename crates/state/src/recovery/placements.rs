@@ -185,7 +185,7 @@ impl State {
     }
 
     /// Returns `true` if a real failure would move the answer by itself, so a fault does too.
-    pub(super) fn faults_move(&self, id: &ServiceId) -> bool {
+    pub(crate) fn faults_move(&self, id: &ServiceId) -> bool {
         self.data.services.get(id).is_some_and(|it| it.moves_by_itself(self.leader_of_moves(id)))
     }
 
@@ -364,6 +364,7 @@ impl ServiceState {
                 let has_all = active.is_some() && *active == layout.pool && *basis != Basis::Split;
                 let goes_on = earlier.as_ref().filter(|placed| placed.layout.pool == layout.pool);
                 let had_all = goes_on.map_or(has_all, |placed| placed.had_all);
+                guidance.evacuated_home.take_if(|_| layout.pool.is_some());
                 guidance.placement = Some(Box::new(ServicePlacement {
                     plan: plan.clone(),
                     run: *run,
@@ -379,6 +380,10 @@ impl ServiceState {
                 if back.is_some() {
                     (self.automatic.active, self.automatic.detour) = (back.clone(), None);
                 }
+            }
+            GuidanceChange::FailedBack { pool, .. } => {
+                guidance.evacuated_home = None;
+                self.make_home(pool);
             }
             GuidanceChange::FaultInjected(fault) => guidance.fault = Some(Box::new(fault.clone())),
             GuidanceChange::FaultWithdrawn { .. } => guidance.fault = None,

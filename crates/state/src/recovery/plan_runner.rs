@@ -15,6 +15,7 @@
 mod alerts;
 mod change;
 mod dry;
+mod evacuation;
 mod gates;
 mod history;
 mod moves;
@@ -153,6 +154,7 @@ impl State {
 
     fn end_run(&mut self, work: &mut ApplyContext<'_>, run: &mut PlanRun, state: RunState) {
         let at = self.data.at;
+        let state = self.end_evacuation_run(run, state);
         if state == RunState::Succeeded {
             run.note.clear();
         }
@@ -304,6 +306,8 @@ impl State {
             // What follows an undo relies on it.
             _ if record.undo => OnFailure::Ask,
             _ if is_tried || run.heading.is_some() => OnFailure::Continue,
+            // A slow switchover keeps no other service in an evacuated region.
+            _ if self.region_changed_by(run).is_some() => OnFailure::Continue,
             // A watch that nobody answers is no reason to move clients.
             OnFailure::Rollback if is_late && step.watches() => OnFailure::Ask,
             // Whoever overrides the rule can go on then.

@@ -54,7 +54,9 @@ impl State {
         }
         let Some(service) = self.data.services.get(id) else { return covered };
         for (pool, endpoint, labels) in self.endpoints_of(&service.spec) {
-            for (window, span) in windows.iter().filter(|(one, _)| one.covers.matches(&labels)) {
+            for (_, window, span) in
+                windows.iter().filter(|(_, one, _)| one.covers.matches(&labels))
+            {
                 if window.drains {
                     covered.drained.insert(endpoint.clone());
                 }

@@ -380,8 +380,10 @@ impl State {
         let entry = Entry { at: self.data.at, request_id: None, actor, command, digest: None };
         let (index, touched) = (work.index, take(&mut work.touched));
         let mut own = ApplyContext { touched, ..ApplyContext::new(index, &entry) };
+        own.before_rename = take(&mut work.before_rename);
         act(self, &mut own);
         work.touched = own.touched;
+        work.before_rename = own.before_rename;
         let happenings = own.happenings.into_iter();
         let by = |by| if by == By::Sender { sender } else { by };
         work.happenings.extend(happenings.map(|(told, happening)| (by(told), happening)));

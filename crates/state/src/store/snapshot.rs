@@ -198,6 +198,8 @@ pub struct Snapshot {
     pub drift: Arc<crate::resources::drift::Drifts>,
     /// Open sweeps over the services.
     pub sweeps: Vec<crate::failover::sweeps::Sweep>,
+    /// The last evacuation of each region.
+    pub evacuations: crate::recovery::evacuation::Evacuations,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -452,6 +454,7 @@ impl Snapshot {
             approvals: Arc::default(),
             drift: Arc::default(),
             sweeps: Vec::new(),
+            evacuations: BTreeMap::new(),
             credentials: Arc::default(),
             revisions: SharedMap::new(),
             owners: SharedMap::new(),

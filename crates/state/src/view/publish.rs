@@ -255,6 +255,7 @@ impl Published {
             elevations: data.elevations.clone(),
             approvals: data.approvals.clone(),
             drift: data.drift.clone(),
+            evacuations: data.evacuations.clone(),
             sealing: data.sealing.clone(),
             inheritance: data.inheritance.clone(),
             zone_keys,

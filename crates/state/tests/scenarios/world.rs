@@ -23,7 +23,9 @@ use holdfast_types::spec::SettingsChange;
 use holdfast_types::{AgentId, BootId, Epoch, GroupId, RequestId, ServiceId, Timestamp};
 
 use crate::scenarios::parse::{self, Words};
-use crate::scenarios::{alerts, calls, incidents, keys, plans, resources, revisions, trace};
+use crate::scenarios::{
+    alerts, calls, incidents, keys, plans, resources, revisions, trace, traffic,
+};
 
 /// More deadlines than this within one step of the clock are a ticker that runs in place.
 const MOST_TICKS: usize = 1000;
@@ -130,7 +132,11 @@ impl World {
         if let Some(actor) = words.key("by") {
             self.actor = actor.into();
         }
+        if let Some(command) = traffic::command(words) {
+            return self.apply_as_person(command);
+        }
         match words.verb.as_str() {
+            "overrides" => self.trace.extend(traffic::overrides(&self.state, words)),
             "zone" | "alias" | "delete_zone" | "service" | "delete" | "register" | "deregister" => {
                 self.declare(words)
             }

@@ -300,6 +300,7 @@ const SHAPES: &[Shape] = shapes! {
     EndpointRole [ Primary Standby Lagging ]
     EndpointState { verdict since checks probed_at @12 role @18 serves_reads @18 never_up @18 flaps @18
         expected_down @19 ejected @19 reinstated_at @19 }
+    Evacuation { run to actor reason started_at override_rules is_returning pending }
     Event [ ZoneApplied { zone digest } ZoneDeleted { zone } ZoneUpdated { zone key changes unnamed }
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }
         ZoneCopied { zone from serial added removed digest } ZoneStale { zone problem } ZoneFresh { zone }
@@ -373,10 +374,12 @@ const SHAPES: &[Shape] = shapes! {
     GroupKey { receiver route labels }
     GroupState { told next }
     GrpcCheck { port service tls }
-    Guidance { placement fault window_drains withheld_by shifted_at probe_fault @18 }
+    Guidance { placement fault window_drains withheld_by shifted_at probe_fault @18 intents @19 last_move @19
+        evacuated_home @19 }
     GuidanceChange [ Placed { plan run layout } Unplaced { plan back reason } FaultInjected
         FaultWithdrawn { drill reason } MoveApproved { pool reason } RuleOverridden { rule problem }
-        DrainWithheld { rule problem } SwitchoverRequested @18 { pool force reason } ]
+        DrainWithheld { rule problem } SwitchoverRequested @18 { pool force reason }
+        FailedBack @19 { pool reason } ]
     Head { length hash }
     Headroom { percent at }
     HeartbeatCheck { ttl }
@@ -409,12 +412,18 @@ const SHAPES: &[Shape] = shapes! {
     Indicator [ time latency events prometheus ]
     Inheritance { generation index sum keys }
     InjectedFault { drill endpoints until }
+    Intent { owner selector effect start expiry actor reason obstacle }
+    IntentEffect [ Pin Avoid Prefer Share ForceUp ForceDown HoldAll HoldFailback Ttl ]
+    IntentObstacle [ SafetyRule Dependency NoSwitchoverHook ]
+    IntentOwner [ Override Failover Failback Evacuation Window Plan Drill Pause ]
+    IntentSelector [ Service Pools Endpoints ]
     Invitation { member voter digest parcel serial certificate_ends lasting }
     JoinStep [ Invited Claimed Joined Ended ]
     JoinToken { id invitation expires_at claim }
     Journey { services at_least percent weights alerts }
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
+    LastMove { cause from by has_ended }
     LastNotice { at firing acknowledged reached }
     LeasedRegistration { service lease ttl endpoints replace if_revision }
     LedgerEntry [ Began Changed Levels Events Excluded { source kind span retroactive } Included { source from } ]
@@ -461,7 +470,7 @@ const SHAPES: &[Shape] = shapes! {
     OutsideAlert { labels report }
     OutsideChange { service author text link began_at ended_at key details }
     OutsideReport { annotations source began until }
-    Override { id service order actor reason set_at expires_at ticket @9 failover @18 }
+    Override { id service order actor reason set_at expires_at ticket @9 failover @18 target @19 }
     Ownership { groups last_group voters owners releases declined lead carried_pauses @18 }
     OwnershipNews { step group zone number note }
     OwnershipStep [ RegionAdded RegionRemoved RegionRefounded ZoneReleased ZoneAcquired ZoneDeclined ZoneForgotten
@@ -631,7 +640,8 @@ const SHAPES: &[Shape] = shapes! {
         audit_base @14
         ownership @15
         inheritance @15
-        removals @15 writers @18 monitoring_stopped @18 leases @18 approvals @18 drift @18 sweeps @18 }
+        removals @15 writers @18 monitoring_stopped @18 leases @18 approvals @18 drift @18 sweeps @18
+        evacuations @19 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }
@@ -645,7 +655,8 @@ const SHAPES: &[Shape] = shapes! {
     StandingOrder { order key by taken_at left }
     StatusPage { title url time_zone groups receiver }
     StatusRange { from to }
-    SteerRequest [ Order { order lasting ticket failover @18 } Approve Unplace Switchover @18 { pool force } ]
+    SteerRequest [ Order { order lasting ticket failover @18 } Approve Unplace Switchover @18 { pool force }
+        Move @19 { goal lasting ticket } ]
     Steered { geo nearest then }
     Steering { geo regions by_place pools rows columns groups }
     Step [ Pinned { pool order } Pool { pool priority up held out min_up standing } Wanted { active endpoints }
@@ -668,6 +679,7 @@ const SHAPES: &[Shape] = shapes! {
     TlsCheck { port options }
     TlsOptions { server_name ca_pem verify min_days_left client_pem @3 }
     TokenScope { allow on }
+    TrafficGoal [ Failover Failback Drain Undrain ]
     Trail { place turns }
     TrailTurn { at weight fitness }
     Trails { settled endpoints }

@@ -120,6 +120,7 @@ impl Convert for Snapshot {
             inheritance: self.inheritance.as_ref().map(|had| had.to_proto()),
             approvals: self.approvals.values().map(Convert::to_proto).collect(),
             sweeps: list(&self.sweeps),
+            evacuations: (!self.evacuations.is_empty()).then(|| self.evacuations.to_proto()),
             drift: self.drift.values().map(Convert::to_proto).collect(),
             elevations: (self.elevations != Arc::default()).then(|| self.elevations.to_proto()),
             retention: (*self.retention != Retention::default()).then(|| self.retention.to_proto()),
@@ -208,6 +209,11 @@ impl Convert for Snapshot {
                 Approval::from_proto(proto).map(|one| (one.request.id, one))
             })?),
             sweeps: from_list("sweeps", proto.sweeps)?,
+            evacuations: proto
+                .evacuations
+                .map(Convert::from_proto)
+                .transpose()?
+                .unwrap_or_default(),
             drift: Arc::new(each("drift", proto.drift, |proto| {
                 Drift::from_proto(proto).map(|one| (one.resource.clone(), one))
             })?),

@@ -86,6 +86,7 @@ impl State {
             happenings: take(&mut work.happenings),
             touched: take(&mut work.touched),
             calls: take(&mut work.calls),
+            before_rename: take(&mut work.before_rename),
             ..ApplyContext::new(work.index, &entry)
         };
         // Its own change must not make the request outdated.
@@ -94,6 +95,7 @@ impl State {
         let result = result.and_then(|_| self.execute_authorized(&mut own));
         self.put_approval(request.id, stored);
         (work.happenings, work.touched, work.calls) = (own.happenings, own.touched, own.calls);
+        work.before_rename = own.before_rename;
         result
     }
 }

@@ -17,6 +17,7 @@ use super::summary::Description;
 use super::{Approval, ApprovalRequest, ApprovalStatus, HeldChange};
 use crate::State;
 use crate::failover::commands::set_override::check_scope;
+use crate::failover::traffic::TrafficRequest;
 use crate::log::command::{Command, Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -150,6 +151,23 @@ impl State {
             Command::DeleteService { id, if_revision } => {
                 check_revision(id, *if_revision, self.service(id)?.revision)?;
                 self.check_unused(&DeclarationKey::Service(id.clone()))
+            }
+            Command::Steer {
+                service,
+                request: SteerRequest::Move { goal, lasting, ticket },
+                reason,
+                overriding,
+            } => {
+                let request = TrafficRequest {
+                    service,
+                    goal,
+                    lasting: *lasting,
+                    actor: "",
+                    reason,
+                    ticket,
+                    overriding,
+                };
+                self.preview_traffic(&request).map(drop)
             }
             Command::SetOverride { service, order, reason, lasting, ticket }
             | Command::Steer {

@@ -137,6 +137,10 @@ fn steering(request: &SteerRequest) -> String {
         SteerRequest::Order { order, lasting, .. } => override_for(order, *lasting),
         SteerRequest::Approve(pool) => format!("allow the held failover to pool {pool}"),
         SteerRequest::Unplace => "end the pin of a plan".into(),
+        SteerRequest::Move { goal, lasting: None, .. } => format!("{goal}"),
+        SteerRequest::Move { goal, lasting: Some(lasting), .. } => {
+            format!("{goal} for {}", spelled(*lasting))
+        }
         SteerRequest::Switchover { pool, force: false } => format!("switch over to pool {pool}"),
         SteerRequest::Switchover { pool, force: true } => {
             format!("switch over to pool {pool} by force, which can lose data")

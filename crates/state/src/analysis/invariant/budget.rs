@@ -9,13 +9,13 @@ use alloc::format;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_failover::decision::{Cause, Served};
+use holdfast_failover::decision::{Cause, Selection, Served};
 use holdfast_failover::overrides::{Order, Override};
-use holdfast_failover::placement::GuidanceChange;
+use holdfast_failover::placement::{EVACUATE, GuidanceChange};
 use holdfast_failover::quorum::Verdict;
 use holdfast_ops::alert::labels_of_endpoint;
 use holdfast_ops::resource::{Effect, ResourceSpec};
-use holdfast_types::id::{EndpointName, OverrideId, PoolName, ServiceId};
+use holdfast_types::id::{EndpointName, OverrideId, PoolName, ResourceName, ServiceId};
 use holdfast_types::logic_version::POOL_MOVES_ONLY;
 use holdfast_types::time::Timestamp;
 
@@ -38,6 +38,8 @@ pub struct Budget {
     orders: BTreeMap<OverrideId, Override>,
     /// Pools that placements drain.
     placed: BTreeMap<ServiceId, BTreeSet<PoolName>>,
+    /// Pools that evacuations drain.
+    evacuated: BTreeMap<ServiceId, BTreeSet<PoolName>>,
     /// Services whose next move is that of a plan, which no budget holds.
     led: BTreeSet<ServiceId>,
     /// Endpoints that faults count as down.
@@ -85,6 +87,7 @@ impl Budget {
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
+                            || self.follows_failover(view, service, from, to)
                             || self.is_unfit(
                                 view,
                                 at,
@@ -102,6 +105,10 @@ impl Budget {
                 _ => {}
             }
         }
+        // A rename changes what the earlier records refer to.
+        if !rules.declared.is_empty() {
+            self.begin(view);
+        }
         Ok(())
     }
 
@@ -115,21 +122,28 @@ impl Budget {
                 self.placed.insert(id.clone(), placed.layout.drained.clone());
                 self.led.extend((!placed.reached).then(|| id.clone()));
             }
+            let pools = status.spec.pools.iter().map(|pool| pool.name.clone());
+            self.evacuated
+                .insert(id.clone(), pools.filter(|it| status.guidance.evacuates(it)).collect());
             if let Some(fault) = &status.guidance.fault {
                 self.faults.insert(id.clone(), fault.endpoints.clone());
             }
         }
     }
 
+    fn drained_by(&mut self, plan: &ResourceName) -> &mut BTreeMap<ServiceId, BTreeSet<PoolName>> {
+        if plan.as_str() == EVACUATE { &mut self.evacuated } else { &mut self.placed }
+    }
+
     /// Notes what placements and faults take out.
     fn follow(&mut self, service: &ServiceId, change: &GuidanceChange) {
         match change {
-            GuidanceChange::Placed { layout, .. } => {
-                self.placed.insert(service.clone(), layout.drained.clone());
+            GuidanceChange::Placed { plan, layout, .. } => {
+                self.drained_by(plan).insert(service.clone(), layout.drained.clone());
                 self.led.insert(service.clone());
             }
-            GuidanceChange::Unplaced { .. } => {
-                self.placed.remove(service);
+            GuidanceChange::Unplaced { plan, .. } => {
+                self.drained_by(plan).remove(service);
                 self.led.remove(service);
             }
             GuidanceChange::FaultInjected(fault) => {
@@ -138,6 +152,25 @@ impl Budget {
             GuidanceChange::FaultWithdrawn { .. } => drop(self.faults.remove(service)),
             _ => {}
         }
+    }
+
+    /// Returns `true` if a move leads to a manual failover's target, or off a pool ahead of it.
+    fn follows_failover(
+        &self,
+        view: &View,
+        id: &ServiceId,
+        from: &Selection,
+        to: &Selection,
+    ) -> bool {
+        let priority = |name: Option<&PoolName>| {
+            let mut pools = view.services.get(id)?.spec.pools.iter();
+            pools.find(|pool| Some(&pool.name) == name).map(|pool| pool.priority)
+        };
+        let own = self.orders.values().filter(|order| order.service == *id);
+        own.filter_map(|order| order.target.as_ref()).any(|target| {
+            from.destination(to) == Some(target)
+                || priority(from.active.as_ref()) < priority(Some(target))
+        })
     }
 
     /// Returns `true` if all of these served endpoints are down or drained.
@@ -149,7 +182,10 @@ impl Budget {
             })
         };
         let guided = |one: &Served| {
-            self.placed.get(service).is_some_and(|pools| pools.contains(&one.pool))
+            [&self.placed, &self.evacuated]
+                .iter()
+                .filter_map(|all| all.get(service))
+                .any(|pools| pools.contains(&one.pool))
                 || self.faults.get(service).is_some_and(|failed| failed.contains(&one.endpoint))
         };
         let in_window = |one: &Served| is_in_window(view, at, service, &one.endpoint);

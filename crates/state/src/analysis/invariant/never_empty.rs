@@ -111,7 +111,7 @@ fn can_answer(view: &View, status: &ServiceStatus, family: AddressFamily) -> boo
     let ServiceStatus { spec, selection, hosts, guidance, .. } = status;
     let is_held = status.blocked.is_some()
         || selection.basis == Basis::AllDown
-        || guidance.placement.is_some()
+        || guidance.is_placed()
         || guidance.fault.is_some()
         || !view.plans.is_empty()
         || view.overrides.values().any(|order| order.service == spec.id);

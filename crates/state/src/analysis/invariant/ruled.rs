@@ -111,9 +111,8 @@ fn regions_left(
         Event::Guided(change) => !matches!(change, GuidanceChange::RuleOverridden { .. }),
         other => matches!(other, Event::OverrideEnded { .. }),
     };
-    let is_guided = guidance.placement.is_some()
-        || guidance.fault.is_some()
-        || !guidance.window_drains.is_empty();
+    let is_guided =
+        guidance.is_placed() || guidance.fault.is_some() || !guidance.window_drains.is_empty();
     if is_guided || events.iter().any(comes_first) {
         return None;
     }

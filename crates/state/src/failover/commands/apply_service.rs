@@ -84,6 +84,7 @@ impl State {
         let (declared, merged) = self.check_service_without_quota(service, if_revision)?;
         if declared.changed {
             self.check_name_kept(service)?;
+            self.check_overrides_kept(&merged)?;
             self.check_service_quotas(&[&*merged])?;
         }
         Ok((declared, merged))
@@ -139,6 +140,7 @@ impl State {
             self.touch_zone(&old.dns.name, work.index);
         }
         self.touch_zone(&service.dns.name, work.index);
+        self.follow_renames(work, &service);
         let spec = Arc::new(service);
         let at = self.data.at;
         if old.is_none() {

@@ -58,15 +58,7 @@ impl State {
         self.check_writer_override(service, order)?;
         check_ttl(spec, self.data.settings.ttl_floor, order)?;
         check_order(reason, ticket, lasting)?;
-        if self.data.overrides.len() >= MAX_OVERRIDES {
-            return Err(Rejection::LimitReached {
-                what: "overrides".into(),
-                limit: MAX_OVERRIDES as u64,
-            });
-        }
-        for refusal in self.ask_rules(service, Shift::Order(order), overriding)? {
-            work.emit(Some(service), overridden(refusal));
-        }
+        self.check_room_for_override()?;
         let id = OverrideId(self.entry_number());
         let expires_at = self.data.at + lasting;
         let order = Override {
@@ -79,11 +71,35 @@ impl State {
             expires_at,
             ticket: ticket.into(),
             failover,
+            target: None,
         };
-        work.emit(Some(service), Event::OverrideSet(order.clone()));
-        self.put_order(order);
-        work.touch(service, Touch::Ordered);
+        self.store_override(work, order, overriding)?;
         Ok(Reply::Ordered { id, expires_at })
+    }
+
+    pub(crate) fn check_room_for_override(&self) -> Result<(), Rejection> {
+        if self.data.overrides.len() < MAX_OVERRIDES {
+            return Ok(());
+        }
+        Err(Rejection::LimitReached { what: "overrides".into(), limit: MAX_OVERRIDES as u64 })
+    }
+
+    /// Stores a valid override under the number of this entry. Errors: a safety rule refuses it.
+    pub(crate) fn store_override(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        mut stored: Override,
+        overriding: &[ResourceName],
+    ) -> Result<(), Rejection> {
+        stored.id = OverrideId(self.entry_number());
+        let service = &stored.service;
+        for refusal in self.ask_rules(service, Shift::Order(&stored.order), overriding)? {
+            work.emit(Some(service), overridden(refusal));
+        }
+        work.emit(Some(service), Event::OverrideSet(stored.clone()));
+        work.touch(service, Touch::Ordered);
+        self.put_order(stored);
+        Ok(())
     }
 }
 

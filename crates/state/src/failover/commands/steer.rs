@@ -1,4 +1,4 @@
-//! `Steer`: approves a held move, ends a placement, or gives an order against named safety rules.
+//! `Steer`: the commands on the traffic of one service, which can override named safety rules.
 
 use alloc::format;
 use core::time::Duration;
@@ -9,6 +9,7 @@ use holdfast_ops::resource::{ResourceKey, ResourceKind};
 use holdfast_types::id::{PoolName, ResourceName, ServiceId};
 
 use crate::State;
+use crate::failover::traffic::TrafficRequest;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -27,8 +28,24 @@ impl State {
     ) -> Result<Reply, Rejection> {
         self.service(id)?;
         self.check_rule_names(overriding)?;
-        check_order(reason, "", Duration::from_secs(1))?;
+        // A move has a default reason.
+        if !matches!(request, SteerRequest::Move { .. }) {
+            check_order(reason, "", Duration::from_secs(1))?;
+        }
         match request {
+            SteerRequest::Move { goal, lasting, ticket } => {
+                let actor = &work.entry.actor.name;
+                let request = TrafficRequest {
+                    service: id,
+                    goal,
+                    lasting: *lasting,
+                    actor,
+                    reason,
+                    ticket,
+                    overriding,
+                };
+                self.move_traffic(work, &request)
+            }
             SteerRequest::Order { order, lasting, ticket, failover } => {
                 let order = (order, *failover);
                 self.set_override(work, id, order, overriding, (reason, ticket), *lasting)
@@ -38,7 +55,9 @@ impl State {
                 self.request_switchover(work, id, pool, *force, reason, overriding)
             }
             SteerRequest::Unplace => {
-                let ended = self.end_placement(work, id, false, reason);
+                let ended = self
+                    .end_placement(work, id, false, reason)
+                    .or_else(|| self.leave_evacuations(work, id, reason));
                 let missing = || not_found("placement", format!("of service {id}"));
                 work.emit(Some(id), ended.ok_or_else(missing)?);
                 Ok(Reply::Done)

@@ -164,8 +164,11 @@ impl Pass<'_, '_> {
             && !self.writer.is_behind(to)
             && self.is(to, Verdict::Up)
         {
-            let is_ungraceful =
-                self.placing_run().is_some_and(|run| run.is_open() && run.ungraceful);
+            let is_ungraceful = self
+                .placing_run()
+                .into_iter()
+                .chain(self.evacuating_runs())
+                .any(|run| run.is_open() && run.ungraceful);
             self.writer.refusal.clear();
             self.enter(if is_ungraceful || self.is_unconfirmed() || self.is_writer_down() {
                 Phase::Fence
@@ -207,6 +210,14 @@ impl Pass<'_, '_> {
             self.abandon(&failed, problem);
             self.begin(&previous, Phase::Fence, Origin::Command);
         }
+    }
+
+    /// Returns the runs of evacuations and returns that move the service.
+    fn evacuating_runs(&self) -> impl Iterator<Item = &PlanRun> {
+        let data = &self.state.data;
+        let runs =
+            data.evacuations.values().filter_map(|evacuation| data.runs.get(&evacuation.run));
+        runs.map(Arc::as_ref).filter(|run| run.targets.contains_key(self.id()))
     }
 
     /// Returns the run that has placed the service.

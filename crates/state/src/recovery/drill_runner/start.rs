@@ -257,6 +257,11 @@ impl State {
         if let Some(run) = open.find(|run| run.targets.contains_key(id)) {
             return Err(format!("plan {} is moving {id}", run.plan));
         }
+        if let Some(record) =
+            self.data.services.get(id).and_then(|it| it.guidance.evacuations().next())
+        {
+            return Err(format!("{record} of {id}"));
+        }
         match self.placement_of(id) {
             Some(placement) => Err(format!("plan {} has moved {id}", placement.plan)),
             None => Ok(()),

@@ -194,6 +194,11 @@ impl State {
         let later = self.data.runs.values().filter(|other| other.id > run.id);
         let later =
             later.filter(|it| it.parent != Some(run.id) && it.state != RunState::RolledBack);
+        // An evacuation and a plan do not undo each other, unless they are about the same region.
+        let is_evacuation = |run: &PlanRun| self.is_region_run(run);
+        let later = later.filter(|it| {
+            it.spec.region == run.spec.region || !is_evacuation(it) && !is_evacuation(run)
+        });
         let taken = later.filter_map(|other| Some((other, shared_service(run, other)?))).next();
         if let Some((other, id)) = taken {
             let problem = format!("the later run {} took service {id}", other.id);

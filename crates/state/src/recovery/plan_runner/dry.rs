@@ -23,6 +23,10 @@ impl State {
     /// Returns what a run would do now. Errors: it would be refused.
     pub fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
         let run = self.prepare_run(request, Actor::system())?;
+        if let Some(region) = self.region_to_change(&request.of) {
+            self.check_region_idle(region)?;
+            return self.dry_evacuation(run, region);
+        }
         self.check_free(&run)?;
         let steps = self.dry_steps(&run, request);
         Ok(DryRun { plan: run.plan, targets: run.targets, left_out: run.left_out, steps })

@@ -68,7 +68,12 @@ impl State {
     }
 
     /// Returns the verdict that an order forces, or else the fresh one.
-    fn sure_verdict(&self, service: &ServiceState, pool: &Pool, name: &EndpointName) -> Verdict {
+    pub(crate) fn sure_verdict(
+        &self,
+        service: &ServiceState,
+        pool: &Pool,
+        name: &EndpointName,
+    ) -> Verdict {
         let forced = self.orders_of(&service.spec.id).filter_map(|order| match &order.order {
             Order::ForceUp(scope) if scope.covers(name, Some(&pool.name)) => Some(Verdict::Up),
             Order::ForceDown(scope) if scope.covers(name, Some(&pool.name)) => Some(Verdict::Down),

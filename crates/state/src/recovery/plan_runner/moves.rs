@@ -7,6 +7,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use holdfast_failover::decision::Served;
+use holdfast_failover::intent::{Intent, IntentEffect, Precedence};
 use holdfast_failover::overrides::Order;
 use holdfast_failover::placement::{PlaceRequest, PoolLayout, RuleRefusal, Unplaceable, pools_in};
 use holdfast_ops::resource::{PlanStep, StepType};
@@ -91,6 +92,9 @@ impl State {
         if let Some(pin) = pin {
             return Err(format!("override {} pins another pool", pin.id));
         }
+        if let Some(record) = self.record_against(id, layout) {
+            return Err(record.to_string());
+        }
         if let Some(pool) = &layout.pool {
             return self.check_up(id, pool);
         }
@@ -98,6 +102,23 @@ impl State {
         let has_spare =
             pools.any(|pool| is_wanted(&pool.name) && self.check_up(id, &pool.name).is_ok());
         if has_spare { Ok(()) } else { Err("no other pool is up".into()) }
+    }
+
+    /// Returns the stronger override that would keep the answer from following a layout.
+    fn record_against(&self, id: &ServiceId, layout: &PoolLayout) -> Option<&Intent> {
+        let service = self.data.services.get(id)?;
+        let pool = layout.pool.as_ref()?;
+        let serving = service.selection.active.as_ref().filter(|it| self.check_up(id, it).is_ok());
+        let keeps_elsewhere = |record: &&Intent| {
+            record.applies(IntentEffect::Prefer)
+                && record.precedence() > Precedence::Plan
+                && !record.selector.covers_pool(pool)
+                && serving.is_some_and(|serving| record.selector.covers_pool(serving))
+        };
+        service
+            .guidance
+            .evacuation_of(pool)
+            .or_else(|| service.guidance.intents.iter().find(keeps_elsewhere))
     }
 
     pub(super) fn switch_share(

@@ -21,7 +21,7 @@ use crate::validate::not_found;
 use crate::{ServiceState, State};
 
 /// Name of the built-in plan that ends an evacuation.
-const RETURN: &str = "return";
+pub(super) const RETURN: &str = "return";
 /// Most safety rules that a run overrides.
 const MOST_RULES: usize = 16;
 
@@ -55,7 +55,13 @@ impl State {
             return Err(Rejection::InvalidOrder(problem.into()));
         }
         let run = self.prepare_run(request, by)?;
-        self.check_free(&run)?;
+        match self.region_to_change(&request.of) {
+            Some(region) => {
+                self.check_region_idle(region)?;
+                self.begin_evacuation_run(work, &run, region);
+            }
+            None => self.check_free(&run)?,
+        }
         Ok(self.admit_run(work, PlanRun { drill, ..run }))
     }
 
@@ -150,8 +156,14 @@ impl State {
             Some(_) => (EVACUATE, Direction::Away, &[StepType::Switch, StepType::Drain]),
             None => (EVACUATE, Direction::Away, &[StepType::Drain]),
         };
+        let mut steps: Vec<_> =
+            [StepType::Check].iter().chain(moves).copied().map(PlanStep::of).collect();
+        if self.region_to_change(of).is_some() {
+            // A stored evacuation needs only the last step.
+            steps.drain(..moves.len());
+        }
         let plan = RecoveryPlan {
-            steps: [StepType::Check].iter().chain(moves).copied().map(PlanStep::of).collect(),
+            steps,
             direction,
             region: Some(region.clone()),
             to: to.clone().filter(|_| !back),
@@ -223,7 +235,15 @@ impl State {
 
     /// Gives a run its targets, and returns their declarations. Errors: one has nowhere to go.
     fn choose_targets(&self, run: &mut PlanRun, of: &RunOf) -> Result<Vec<&Service>, Rejection> {
-        let (spec, mut moved) = (run.spec.clone(), Vec::new());
+        let spec = run.spec.clone();
+        let mut moved = Vec::new();
+        let is_stored = self.region_to_change(of).is_some();
+        let is_return = is_stored && spec.direction == Direction::Back;
+        // If the destination exists at all, a service that lacks it still leaves the region.
+        let has_destination =
+            |service: &&ServiceState| !spec.destinations(&service.spec).is_empty();
+        let anywhere = (is_stored && self.services_of(&spec).iter().any(has_destination))
+            .then(|| RecoveryPlan { to: None, ..RecoveryPlan::clone(&spec) });
         for service in self.services_of(&spec) {
             let id = &service.spec.id;
             let stays = match of {
@@ -234,7 +254,10 @@ impl State {
                 }
                 RunOf::Plan(_) => run.is_triggered() && !self.follows_triggers(service),
             };
-            match self.target_of(service, &spec).filter(|_| !stays) {
+            let target = self
+                .target_of(service, &spec)
+                .or_else(|| self.target_of(service, anywhere.as_ref()?));
+            match target.filter(|_| !stays) {
                 Some(mut target) => {
                     target.ungraceful = run.ungraceful || self.are_down(id, &target.from);
                     run.targets.insert(id.clone(), target);
@@ -247,7 +270,10 @@ impl State {
                 }
             }
         }
-        if moved.is_empty() && spec.has_services() {
+        // A stored evacuation is of use even if only later services can follow it.
+        let is_worth_storing = is_return
+            || is_stored && !run.left_out.is_empty() && (spec.to.is_none() || anywhere.is_some());
+        if moved.is_empty() && spec.has_services() && !is_worth_storing {
             return Err(nothing_to_move(run, of));
         }
         Ok(moved)
@@ -307,7 +333,15 @@ impl State {
 
     /// Checks that there is room for a run, and that no other one has its services.
     pub(super) fn check_free(&self, run: &PlanRun) -> Result<(), Rejection> {
-        let open = || self.data.runs.values().filter(|other| other.is_open());
+        if self.region_changed_by(run).is_some() {
+            return Ok(());
+        }
+        let open = || {
+            self.data
+                .runs
+                .values()
+                .filter(|other| other.is_open() && self.region_changed_by(other).is_none())
+        };
         if open().count() >= PlanRun::MOST_OPEN {
             let what = "open runs".to_string();
             return Err(Rejection::LimitReached { what, limit: PlanRun::MOST_OPEN as u64 });

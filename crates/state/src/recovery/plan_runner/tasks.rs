@@ -127,6 +127,9 @@ impl State {
         if turn.run.heading.is_some() && !turn.undo && !has_answered {
             return Progress::Same;
         }
+        if let Some(region) = self.region_changed_by(turn.run).cloned() {
+            return self.move_with_region(work, turn, &region);
+        }
         if let Some(progress) = self.lacking_premise(turn) {
             return progress;
         }

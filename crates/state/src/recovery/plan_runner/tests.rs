@@ -4,6 +4,7 @@ mod boundaries;
 mod failover_events;
 mod late_services;
 mod moves;
+mod overrides;
 mod people;
 mod premises;
 mod regions;

@@ -86,6 +86,7 @@ mod tests {
             expires_at: Timestamp(expires_at),
             ticket: String::new(),
             failover: false,
+            target: None,
         }
     }
 

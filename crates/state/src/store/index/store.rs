@@ -113,6 +113,7 @@ split_snapshot! {
     elevations: Arc<crate::access::elevation::Elevations>,
     drift: Arc<crate::resources::drift::Drifts>,
     sweeps: Vec<crate::failover::sweeps::Sweep>,
+    evacuations: crate::recovery::evacuation::Evacuations,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,

@@ -46,9 +46,9 @@ impl WindowIndex {
     pub(crate) fn steering_at(
         &self,
         at: Timestamp,
-    ) -> impl Iterator<Item = (&SteeringWindow, Span)> {
+    ) -> impl Iterator<Item = (&ResourceName, &SteeringWindow, Span)> {
         let planned = move |name: &ResourceName| under_way(self.calendars.get(name)?, at);
-        self.steering.iter().filter_map(move |(name, window)| Some((window, planned(name)?)))
+        self.steering.iter().filter_map(move |(name, window)| Some((name, window, planned(name)?)))
     }
 
     /// Returns the next time at which a window begins or ends.

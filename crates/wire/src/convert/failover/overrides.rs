@@ -1,12 +1,12 @@
 //! Conversions for operator overrides and actors.
 
-use holdfast_failover::overrides::{Order, Override, Pause, Scope};
+use holdfast_failover::overrides::{Order, Override, Pause, Scope, TrafficGoal};
 use holdfast_failover::pauses::PausedPart;
 use holdfast_state::{Actor, ActorKind};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{Millis, Nested, Raw, Required, Text, message};
-use crate::convert::primitive::{enumeration, from_ms, ms, parse, required};
+use crate::convert::primitive::{enumeration, from_ms, ms, parse, parse_option, required};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
 
@@ -74,7 +74,42 @@ message!(Override => pb::Override {
     expires_at as expires_at_ms: Millis,
     ticket,
     failover,
+    target: Option<Text>,
 });
+
+impl Convert for TrafficGoal {
+    type Proto = pb::TrafficGoal;
+
+    fn to_proto(&self) -> pb::TrafficGoal {
+        use pb::traffic_goal::{Failback, Failover, Goal, Undrain};
+        let goal = match self {
+            Self::Failover(pool) => {
+                Goal::Failover(Failover { pool: pool.as_ref().map(ToString::to_string) })
+            }
+            Self::Failback => Goal::Failback(Failback {}),
+            Self::Drain(scope) => Goal::Drain(scope.to_proto()),
+            Self::Undrain(scope) => {
+                Goal::Undrain(Undrain { scope: scope.as_ref().map(Scope::to_proto) })
+            }
+        };
+        pb::TrafficGoal { goal: Some(goal) }
+    }
+
+    fn from_proto(proto: pb::TrafficGoal) -> Result<Self, DecodeError> {
+        use pb::traffic_goal::{Failover, Goal, Undrain};
+        Ok(match proto.goal.ok_or_else(|| DecodeError::missing(""))? {
+            Goal::Failover(Failover { pool }) => {
+                Self::Failover(parse_option("failover.pool", pool.as_ref())?)
+            }
+            Goal::Failback(_) => Self::Failback,
+            Goal::Drain(scope) => Self::Drain(required("drain", Some(scope))?),
+            Goal::Undrain(Undrain { scope: None }) => Self::Undrain(None),
+            Goal::Undrain(Undrain { scope }) => {
+                Self::Undrain(Some(required("undrain.scope", scope)?))
+            }
+        })
+    }
+}
 
 message!(Pause => pb::Pause {
     actor,

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use holdfast_failover::intent::{Intent, LastMove};
 use holdfast_failover::writer::{Writer, WriterHistory};
 use holdfast_failover::writer_lease::{Authorization, AuthorizationStep, GrantKey, Withdrawal};
+use holdfast_state::recovery::evacuation::Evacuations;
 use holdfast_types::spec::{Exclusive, SwitchoverRules};
 use holdfast_types::{Epoch, ServiceId, stored};
 
@@ -49,7 +51,7 @@ macro_rules! stored_parts {
     )+};
 }
 
-stored_parts!(Writer, WriterHistory);
+stored_parts!(Writer, WriterHistory, Intent, LastMove, Evacuations);
 
 /// Returns what clients see of a writer.
 pub fn writer_status(writer: &Writer) -> pb::WriterStatus {

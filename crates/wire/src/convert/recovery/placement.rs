@@ -44,6 +44,9 @@ message!(Guidance => internal::Guidance {
     withheld_by: Option<Text>,
     shifted_at as shifted_at_ms: Option<Millis>,
     probe_fault: Option<Box<Nested>>,
+    intents: Vec<Nested>,
+    last_move: Option<Box<Nested>>,
+    evacuated_home: Option<Text>,
 });
 
 impl Convert for GuidanceChange {
@@ -70,6 +73,9 @@ impl Convert for GuidanceChange {
                     force,
                     reason,
                 })
+            }
+            Self::FailedBack { pool, reason } => {
+                Change::FailedBack(of::FailedBack { pool: pool.to_string(), reason })
             }
             Self::MoveApproved { pool, reason } => {
                 Change::MoveApproved(of::MoveApproved { pool: pool.to_string(), reason })
@@ -103,6 +109,9 @@ impl Convert for GuidanceChange {
             Change::SwitchoverRequested(of::SwitchoverRequested { pool, force, reason }) => {
                 Self::SwitchoverRequested { pool: parse("pool", &pool)?, force, reason }
             }
+            Change::FailedBack(of::FailedBack { pool, reason }) => {
+                Self::FailedBack { pool: parse("pool", &pool)?, reason }
+            }
             Change::MoveApproved(of::MoveApproved { pool, reason }) => {
                 Self::MoveApproved { pool: parse("pool", &pool)?, reason }
             }
@@ -132,6 +141,11 @@ impl Convert for SteerRequest {
             Self::Switchover { pool, force } => {
                 Request::Switchover(of::Switchover { pool: pool.to_string(), force: *force })
             }
+            Self::Move { goal, lasting, ticket } => Request::Move(of::Move {
+                goal: Some(goal.to_proto()),
+                lasting_ms: lasting.map(ms),
+                ticket: ticket.clone(),
+            }),
             Self::Unplace => Request::Unplace(of::Unplace {}),
         }
     }
@@ -146,6 +160,11 @@ impl Convert for SteerRequest {
                 failover,
             },
             Request::Approve(pool) => Self::Approve(parse("approve", &pool)?),
+            Request::Move(of::Move { goal, lasting_ms, ticket }) => Self::Move {
+                goal: required("goal", goal)?,
+                lasting: lasting_ms.map(from_ms),
+                ticket,
+            },
             Request::Unplace(of::Unplace {}) => Self::Unplace,
             Request::Switchover(of::Switchover { pool, force }) => {
                 Self::Switchover { pool: parse("pool", &pool)?, force }

@@ -1,5 +1,6 @@
 //! Placements, faults, and what operators ask about them.
 
+use holdfast_failover::overrides::{Scope, TrafficGoal};
 use holdfast_failover::placement::{GuidanceChange, InjectedFault, PoolLayout, SteerRequest};
 use proptest::collection::btree_set;
 
@@ -25,6 +26,7 @@ pub(super) fn guided() -> impl Strategy<Value = Event> {
         }),
         (pool_name(), any::<bool>(), text())
             .prop_map(|(pool, force, reason)| G::SwitchoverRequested { pool, force, reason }),
+        (pool_name(), text()).prop_map(|(pool, reason)| G::FailedBack { pool, reason }),
         fault.prop_map(G::FaultInjected),
         told().prop_map(|(drill, reason)| G::FaultWithdrawn { drill, reason }),
         (pool_name(), text()).prop_map(|(pool, reason)| G::MoveApproved { pool, reason }),
@@ -32,6 +34,16 @@ pub(super) fn guided() -> impl Strategy<Value = Event> {
         told().prop_map(|(rule, problem)| G::DrainWithheld { rule, problem }),
     ]
     .prop_map(Event::Guided)
+}
+
+fn traffic_goal() -> impl Strategy<Value = TrafficGoal> {
+    let scope = || pool_name().prop_map(Scope::Pool);
+    prop_oneof![
+        proptest::option::of(pool_name()).prop_map(TrafficGoal::Failover),
+        Just(TrafficGoal::Failback),
+        scope().prop_map(TrafficGoal::Drain),
+        proptest::option::of(scope()).prop_map(TrafficGoal::Undrain),
+    ]
 }
 
 pub(super) fn steer() -> impl Strategy<Value = Command> {
@@ -46,6 +58,8 @@ pub(super) fn steer() -> impl Strategy<Value = Command> {
         ),
         pool_name().prop_map(SteerRequest::Approve),
         Just(SteerRequest::Unplace),
+        (traffic_goal(), proptest::option::of(ms()), text())
+            .prop_map(|(goal, lasting, ticket)| SteerRequest::Move { goal, lasting, ticket }),
         (pool_name(), any::<bool>())
             .prop_map(|(pool, force)| SteerRequest::Switchover { pool, force }),
     ];

@@ -1,4 +1,4 @@
-//! Extends an evacuation to the pools that are added to its region later.
+//! In logic version 18, extends an evacuation to the pools that are added to its region later.
 //!
 //! A region is evacuated while an evacuation drains one of its pools, so this stores nothing of its
 //! own. Only pools without clients are drained here, so neither a pause nor a safety rule applies.
@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use holdfast_failover::placement::{EVACUATE, GuidanceChange, ServicePlacement};
 use holdfast_ops::resource::Direction;
 use holdfast_types::id::{PoolName, RegionName, ServiceId};
-use holdfast_types::logic_version::EVACUATION_OF_NEW_POOLS;
+use holdfast_types::logic_version::{EVACUATION_OF_NEW_POOLS, OVERRIDE_RECORDS};
 use holdfast_types::spec::{Pool, Service};
 
 use crate::log::event::Event;
@@ -25,7 +25,7 @@ impl State {
         id: &ServiceId,
         old: Option<&Service>,
     ) {
-        if self.data.logic_version < EVACUATION_OF_NEW_POOLS {
+        if !(EVACUATION_OF_NEW_POOLS..OVERRIDE_RECORDS).contains(&self.data.logic_version) {
             return;
         }
         let Some(change) = self.drain_of_new_pools(id, old) else { return };

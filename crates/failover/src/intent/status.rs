@@ -1,0 +1,93 @@
+//! Compares an override record with the answer: it is effective, outranked or unmet.
+
+use holdfast_types::spec::Service;
+
+use super::{Intent, IntentEffect};
+use crate::decision::{Basis, Selection, Served};
+use crate::pipeline::pin_in_force;
+
+/// Whether the answer follows a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum IntentStatus<'a> {
+    /// It does.
+    Effective,
+    /// It follows this record instead.
+    Outranked(&'a Intent),
+    /// It cannot, because of the health of the endpoints or the record's obstacle.
+    Unmet,
+}
+
+impl Intent {
+    /// Returns the status of this record among all records of a service.
+    pub fn status<'a>(
+        &self,
+        all: &'a [Self],
+        spec: &Service,
+        answer: &Selection,
+    ) -> IntentStatus<'a> {
+        if self.is_followed(answer) {
+            return IntentStatus::Effective;
+        }
+        let pin = pin_in_force(spec, all).map(|(pin, _)| pin).filter(|pin| *pin != self);
+        let winner = pin.or_else(|| self.stronger_record(all, spec, answer));
+        winner.map_or(IntentStatus::Unmet, IntentStatus::Outranked)
+    }
+
+    fn selects(&self, served: &Served) -> bool {
+        self.selector.covers(&served.pool, &served.endpoint)
+    }
+
+    fn is_followed(&self, answer: &Selection) -> bool {
+        let is_served = answer.served.iter().any(|served| self.selects(served));
+        let is_active = answer.active.iter().all(|pool| self.selector.covers_pool(pool));
+        match self.effect {
+            IntentEffect::Avoid | IntentEffect::ForceDown => !is_served,
+            IntentEffect::Pin | IntentEffect::Prefer => is_served && is_active,
+            IntentEffect::Share(_) => is_served && answer.basis != Basis::AllDown,
+            IntentEffect::ForceUp
+            | IntentEffect::HoldAll
+            | IntentEffect::HoldFailback
+            | IntentEffect::Ttl(_) => true,
+        }
+    }
+
+    /// Returns the record that explains why the answer does not follow this one.
+    fn stronger_record<'a>(
+        &self,
+        all: &'a [Self],
+        spec: &Service,
+        answer: &Selection,
+    ) -> Option<&'a Self> {
+        let served = answer.served.iter().find(|served| self.selects(served));
+        match self.effect {
+            IntentEffect::Avoid => {
+                let served = served?;
+                self.cancelled_by(all, &served.pool, &served.endpoint).or_else(|| {
+                    // A manual failover has two records, which share their fate.
+                    let mut own = all.iter().filter(|other| other.owner == self.owner);
+                    own.find(|it| it.is_failover_target())?.stronger_record(all, spec, answer)
+                })
+            }
+            IntentEffect::ForceDown => {
+                let served = served?;
+                all.iter().rfind(|it| it.effect == IntentEffect::ForceUp && it.selects(served))
+            }
+            _ => all.iter().filter(|other| other.obstacle.is_none()).rfind(|other| {
+                let is_as_strong = other.precedence() >= self.precedence();
+                match other.effect {
+                    IntentEffect::Avoid | IntentEffect::ForceDown => self.overlaps(other, spec),
+                    IntentEffect::Prefer | IntentEffect::Share(_) => {
+                        is_as_strong && other.owner != self.owner && other.is_followed(answer)
+                    }
+                    _ => false,
+                }
+            }),
+        }
+    }
+
+    fn overlaps(&self, other: &Self, spec: &Service) -> bool {
+        spec.endpoints().any(|(pool, endpoint)| {
+            [self, other].iter().all(|it| it.selector.covers(&pool.name, &endpoint.name))
+        })
+    }
+}

@@ -1,0 +1,194 @@
+//! The second round: the changes that health asks for, each of which must pass the gates.
+//!
+//! A stale verdict starts no change. It counts only once a fresh failure forces one.
+
+use alloc::collections::BTreeSet;
+use alloc::vec::Vec;
+
+use holdfast_types::id::EndpointName;
+use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
+use holdfast_types::time::Timestamp;
+
+use super::gates::Motive;
+use super::{Draft, Memory, Pipeline};
+use crate::decision::{Basis, Selection};
+use crate::quorum::Verdict;
+use crate::selection::Admission;
+
+impl<'a> Pipeline<'a> {
+    /// Proposes each change in turn, the most urgent first.
+    pub(super) fn follow_health(&self, draft: &mut Draft<'a>) {
+        draft.blocked = None;
+        draft.recheck = None;
+        self.update_unserved(draft);
+        self.fail_over(draft);
+        let is_outage = draft.answer.basis == Basis::AllDown;
+        for (pool, endpoint) in self.inputs.spec.endpoints() {
+            self.admit(draft, pool, endpoint, is_outage);
+        }
+        self.fail_back(draft, is_outage);
+        self.fail_family_back(draft);
+        self.rebalance(draft);
+    }
+
+    /// Keeps the memory of what is not served up to date, whatever the gates say.
+    ///
+    /// So a home pool that fails while it is drained stops being home, and the return to it is an
+    /// ordinary failback.
+    fn update_unserved(&self, draft: &mut Draft<'a>) {
+        let next = self.without_unserved_failures(&draft.memory, &draft.answer);
+        self.adopt_if_invisible(draft, next);
+        if draft.answer.basis != Basis::AllDown {
+            let mut next = draft.memory.clone();
+            for (pool, endpoint) in self.inputs.spec.endpoints() {
+                if !next.is_serving(pool) && self.awaits_admission(endpoint, &next) {
+                    next.admission.insert(endpoint.name.clone(), Admission::In);
+                }
+            }
+            self.adopt_if_invisible(draft, next);
+        }
+        let next = self.with_live_home(draft.memory.clone());
+        self.adopt_if_invisible(draft, next);
+    }
+
+    pub(super) fn without_unserved_failures(
+        &self,
+        memory: &Memory<'a>,
+        answer: &Selection,
+    ) -> Memory<'a> {
+        let served: BTreeSet<&EndpointName> = answer.served.iter().map(|it| &it.endpoint).collect();
+        memory.with(Admission::Out, |name| {
+            self.health(name).judged == Verdict::Down && !served.contains(name)
+        })
+    }
+
+    /// Removes failed endpoints and leaves a failed pool, in one step.
+    ///
+    /// If that is held, the failed endpoints still leave as far as the pool and the limits allow.
+    fn fail_over(&self, draft: &mut Draft<'a>) {
+        let next = self.without_failures(&draft.memory, |next| self.with_replacements(next));
+        self.propose(draft, next, Motive::Failure);
+        if draft.blocked.is_none() {
+            return;
+        }
+        let mut next = self.without_failures(&draft.memory, |next| next);
+        let answer = self.answer(&mut next);
+        if answer.basis == Basis::AllDown || draft.answer.changes_pool(&answer) {
+            return;
+        }
+        self.propose(draft, next, Motive::Failure);
+        let affordable = self.affordable_removals(&draft.answer);
+        let next = draft.memory.with(Admission::Out, |name| affordable.contains(name));
+        self.propose(draft, next, Motive::Failure);
+    }
+
+    /// Removes fresh failures. Stale ones leave with them, if something better remains.
+    fn without_failures(
+        &self,
+        memory: &Memory<'a>,
+        replace: impl Fn(Memory<'a>) -> Memory<'a>,
+    ) -> Memory<'a> {
+        let fresh = memory.with(Admission::Out, |it| self.has_failed(it) && !self.health(it).stale);
+        let all = memory.with(Admission::Out, |name| self.has_failed(name));
+        if fresh != *memory && all != fresh {
+            let mut all = replace(all);
+            all.serving = self.choose_pool(&all);
+            let served = self.main_answer(&all).served;
+            if !served.is_empty() && !served.iter().any(|it| self.has_failed(&it.endpoint)) {
+                return all;
+            }
+        }
+        replace(fresh)
+    }
+
+    /// Replaces a pool that is down: by endpoints that have recovered, or else by a standby.
+    fn with_replacements(&self, mut memory: Memory<'a>) -> Memory<'a> {
+        let is_down = match memory.serving {
+            Some(serving) => self.is_down(serving, &memory),
+            None => !memory.admission.values().any(|admission| *admission == Admission::In),
+        };
+        // For an address family that has a standby, their return would be a failback.
+        if is_down && memory.family_pool.is_none() {
+            memory = memory.with(Admission::In, |name| {
+                memory.admission.get(name) == Some(&Admission::Out)
+                    && self.health(name).known() == Verdict::Up
+            });
+        }
+        self.with_live_home(memory)
+    }
+
+    /// Replaces a home pool that is down: by the serving pool, or else by the first standby.
+    fn with_live_home(&self, mut memory: Memory<'a>) -> Memory<'a> {
+        if memory.home.is_some_and(|home| self.is_down(home, &memory)) {
+            let was_up = |pool: &&Pool| self.was_up(pool, &memory);
+            let serving = memory.serving.filter(|_| self.pin.is_none()).filter(was_up);
+            memory.home = serving
+                .or_else(|| self.first_up(&memory))
+                .or_else(|| self.standbys().find(was_up))
+                .or(memory.home);
+        }
+        self.fail_family_over(&mut memory);
+        memory
+    }
+
+    fn awaits_admission(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
+        !memory.is_admitted(endpoint) && self.health(&endpoint.name).known() == Verdict::Up
+    }
+
+    /// Admits an endpoint that is new or has recovered.
+    fn admit(
+        &self,
+        draft: &mut Draft<'a>,
+        pool: &'a Pool,
+        endpoint: &'a Endpoint,
+        is_outage: bool,
+    ) {
+        if !self.awaits_admission(endpoint, &draft.memory) {
+            return;
+        }
+        let ends_outage = is_outage
+            || draft.answer.is_all_down_in(AddressFamily::Ipv4)
+                && self.has_family(&endpoint.address, AddressFamily::Ipv4);
+        let mut next = draft.memory.with(Admission::In, |name| *name == endpoint.name);
+        self.release_ipv4_standby(&draft.answer, &mut next);
+        if ends_outage {
+            next = self.with_live_home(next);
+        }
+        let motive = match draft.memory.admission_of(endpoint) {
+            Admission::New => Motive::FirstVerdict,
+            _ if ends_outage => Motive::EndOfOutage,
+            _ => Motive::Recovery { pool, endpoint },
+        };
+        self.propose(draft, next, motive);
+    }
+
+    /// Moves to a better pool that is up.
+    fn fail_back(&self, draft: &mut Draft<'a>, is_outage: bool) {
+        let Some((home, serving)) = draft.memory.home.zip(draft.memory.serving) else { return };
+        // A second primary is no reason to leave the one that has the latest writes.
+        if self.pin.is_some() || self.inputs.spec.follows_primary() && !is_outage {
+            return;
+        }
+        let is_better =
+            |it: &&Pool| self.is_improvement(it, serving) && self.is_up(it, &draft.memory);
+        let Some(pool) = self.standbys().find(is_better) else { return };
+        let mut next = draft.memory.clone();
+        next.serving = Some(pool);
+        if self.usual_rank(pool) < self.usual_rank(home) {
+            next.home = Some(pool);
+        }
+        let motive = match is_outage {
+            true => Motive::EndOfOutage,
+            false => Motive::Failback { pool, up_since: self.up_since(pool, &next) },
+        };
+        self.propose(draft, next, motive);
+    }
+
+    /// Returns the time since which a pool has had `min_up` usable endpoints up.
+    fn up_since(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Timestamp> {
+        let usable = pool.endpoints.iter().filter(|endpoint| self.is_usable(endpoint, memory));
+        let mut times: Vec<_> = usable.filter_map(|it| self.health(&it.name).up_since).collect();
+        times.sort_unstable();
+        times.get(usize::from(pool.min_up).saturating_sub(1)).copied()
+    }
+}

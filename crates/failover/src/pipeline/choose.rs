@@ -1,0 +1,193 @@
+//! Stages 2 to 4, restrict, classify and rank: which pool serves under the `failover` policy.
+
+use alloc::vec::Vec;
+
+use holdfast_types::spec::{Endpoint, Pool, Service};
+
+use super::health::has_min_up;
+use super::{Memory, Pipeline};
+use crate::intent::{Intent, IntentEffect, Precedence};
+use crate::quorum::Verdict;
+
+/// How well a pool can serve, from the best to the worst. Without a class it cannot serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    /// It has `min_up` usable endpoints. Unless it is home or serving, fresh verdicts say so.
+    Up,
+    /// It was up when the observers were last heard.
+    Stale,
+    /// It has usable endpoints, but fewer than `min_up`. It keeps traffic, but gets no new traffic.
+    BelowMinUp,
+    /// It has had no verdict since the service was created.
+    Unchecked,
+    /// Everything that is alive in it is avoided, at least this strongly.
+    Avoided(Precedence),
+}
+
+/// The order of pools within a class. Fields are compared in turn, and `false` comes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// Traffic does not move from one drained pool to another.
+    moves_to_avoided: bool,
+    override_rank: OverrideRank,
+    is_not_home: bool,
+    is_not_serving: bool,
+    standby_rank: StandbyRank,
+}
+
+/// The order that operators have asked for, for as long as their overrides last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct OverrideRank {
+    is_not_failover_target: bool,
+    is_not_evacuation_destination: bool,
+}
+
+/// The order in which pools take over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct StandbyRank {
+    crosses_region: bool,
+    lacks_headroom: bool,
+    usual_rank: UsualRank,
+}
+
+/// The order that a failback restores.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct UsualRank {
+    is_not_preferred_by_plan: bool,
+    priority: u16,
+}
+
+/// Returns the latest pin on a pool that has endpoints, and that pool.
+pub fn pin_in_force<'a, 'b>(
+    spec: &'b Service,
+    overrides: &'a [Intent],
+) -> Option<(&'a Intent, &'b Pool)> {
+    overrides.iter().rev().filter(|record| record.applies(IntentEffect::Pin)).find_map(|pin| {
+        let pool = spec.pools.iter().find(|pool| pin.selector.covers_pool(&pool.name))?;
+        (!pool.endpoints.is_empty()).then_some((pin, pool))
+    })
+}
+
+impl<'a> Pipeline<'a> {
+    /// Returns the pinned pool, or else the first of the best class, or else the home pool.
+    pub(super) fn choose_pool(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
+        let home = memory.home?;
+        if self.pin.is_some() {
+            return self.pin;
+        }
+        let best = self
+            .pools
+            .iter()
+            .filter_map(|pool| Some((*pool, self.classify(pool, memory)?)))
+            .filter(|(pool, class)| self.is_candidate(pool, *class, memory))
+            .min_by_key(|(pool, class)| (*class, self.rank(pool, *class, memory)));
+        Some(best.map_or(home, |(pool, _)| pool))
+    }
+
+    /// Stage 2. An ordinary standby is a candidate only while traffic is diverted. After a
+    /// failure it first has to become the home pool, which is a change that the gates can hold.
+    fn is_candidate(&self, pool: &Pool, class: Class, memory: &Memory<'a>) -> bool {
+        let mut in_use = memory.home.into_iter().chain(memory.serving);
+        memory.is_home(pool)
+            || memory.is_serving(pool)
+            || self.is_preferred(pool, Precedence::Failover)
+            || self.is_preferred(pool, Precedence::Destination)
+            || matches!(class, Class::Avoided(_))
+            || in_use.any(|pool| self.is_diverted(pool, memory))
+    }
+
+    /// Returns `true` if overrides or new addresses leave a pool too few usable endpoints.
+    fn is_diverted(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+        let has_excluded = pool.endpoints.iter().any(|endpoint| self.is_excluded(&endpoint.name));
+        (has_excluded || Self::awaits_verdicts(pool, memory))
+            && !has_min_up(pool, |endpoint| self.is_usable(endpoint, memory))
+    }
+
+    /// Stage 3.
+    fn classify(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Class> {
+        let is_usable = |endpoint: &Endpoint| self.is_usable(endpoint, memory);
+        let is_in_use = memory.is_home(pool) || memory.is_serving(pool);
+        if is_in_use && has_min_up(pool, is_usable) || self.is_up(pool, memory) {
+            return Some(Class::Up);
+        }
+        if self.was_up(pool, memory) {
+            return Some(Class::Stale);
+        }
+        if is_in_use && pool.endpoints.iter().any(is_usable) {
+            return Some(Class::BelowMinUp);
+        }
+        if has_min_up(pool, |it| is_usable(it) && !self.has_failed(&it.name)) {
+            return Some(Class::Unchecked);
+        }
+        pool.endpoints
+            .iter()
+            .filter(|endpoint| self.is_alive(endpoint, memory))
+            .filter(|endpoint| is_in_use || self.last_verdict(&endpoint.name) == Verdict::Up)
+            .filter_map(|endpoint| self.avoided.get(&endpoint.name).copied())
+            .min()
+            .map(Class::Avoided)
+    }
+
+    /// Stage 4.
+    fn rank(&self, pool: &Pool, class: Class, memory: &Memory<'a>) -> Rank {
+        Rank {
+            moves_to_avoided: matches!(class, Class::Avoided(_)) && !memory.is_serving(pool),
+            override_rank: self.override_rank(pool),
+            is_not_home: !memory.is_home(pool),
+            is_not_serving: !memory.is_serving(pool),
+            standby_rank: self.standby_rank(pool),
+        }
+    }
+
+    fn override_rank(&self, pool: &Pool) -> OverrideRank {
+        OverrideRank {
+            is_not_failover_target: !self.is_preferred(pool, Precedence::Failover),
+            is_not_evacuation_destination: !self.is_preferred(pool, Precedence::Destination),
+        }
+    }
+
+    fn standby_rank(&self, pool: &Pool) -> StandbyRank {
+        StandbyRank {
+            crosses_region: self.crosses_region(pool),
+            lacks_headroom: self.lacks_headroom(pool),
+            usual_rank: self.usual_rank(pool),
+        }
+    }
+
+    pub(super) fn usual_rank(&self, pool: &Pool) -> UsualRank {
+        let is_not_preferred_by_plan = !self.is_preferred(pool, Precedence::Plan);
+        UsualRank { is_not_preferred_by_plan, priority: pool.priority }
+    }
+
+    pub(super) fn is_preferred(&self, pool: &Pool, by: Precedence) -> bool {
+        self.records(IntentEffect::Prefer)
+            .any(|record| record.precedence() == by && record.selector.covers_pool(&pool.name))
+    }
+
+    /// Returns `true` if a move to this pool is one that `prevent_cross_region` forbids.
+    pub(super) fn crosses_region(&self, pool: &Pool) -> bool {
+        self.inputs.spec.forbids_move(self.inputs.previous.answer.active.as_ref(), Some(&pool.name))
+    }
+
+    /// Returns the pools in the order in which they take over.
+    pub(super) fn standbys(&self) -> impl Iterator<Item = &'a Pool> + use<'a> {
+        let mut pools: Vec<&Pool> = self.pools.clone();
+        pools.sort_by_key(|pool| self.standby_rank(pool));
+        pools.into_iter()
+    }
+
+    /// Returns the first standby that is up.
+    pub(super) fn first_up(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
+        self.standbys().find(|pool| self.is_up(pool, memory))
+    }
+
+    /// Returns `true` if a failback from the serving pool to this one would be an improvement.
+    ///
+    /// A standby without headroom is none, if the serving pool has it.
+    pub(super) fn is_improvement(&self, pool: &Pool, serving: &Pool) -> bool {
+        let rank = |pool| (self.override_rank(pool), self.usual_rank(pool));
+        let is_standby = || self.pools.iter().any(|it| self.usual_rank(it) < self.usual_rank(pool));
+        let loses_headroom = || self.lacks_headroom(pool) && !self.lacks_headroom(serving);
+        rank(pool) < rank(serving) && !(is_standby() && loses_headroom())
+    }
+}

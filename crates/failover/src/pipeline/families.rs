@@ -1,0 +1,304 @@
+//! Stage 6 for dual-stack services: answers the address family that the serving pool lacks.
+//!
+//! That family fails over and back by itself, through the same gates as the whole service.
+//!
+//! A client without an AAAA record falls back to IPv4, while one without an A record may have
+//! nothing. So only IPv4 gets avoided or dead endpoints as a last resort. And a standby never adds
+//! IPv6 to a better pool that declares none, which would lead every dual-stack client away from it.
+
+use alloc::boxed::Box;
+use alloc::vec::Vec;
+
+use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
+use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool, Service};
+use holdfast_types::time::Timestamp;
+
+use super::gates::Motive;
+use super::health::has_min_up;
+use super::shape::{Member, members};
+use super::{Draft, Memory, Pipeline};
+use crate::decision::{Basis, FamilyAnswer, Selection, Served};
+use crate::quorum::Verdict;
+use crate::selection::{Admission, Families, serve};
+
+/// Returns `true` if one family can be left without an answer while the other has one.
+pub(super) fn is_dual_stack(spec: &Service) -> bool {
+    let has_only = |family| {
+        let mut addresses = spec.endpoints().map(|(_, endpoint)| &endpoint.address);
+        addresses.all(|it| matches!(it, Address::Ip(ip) if AddressFamily::of(*ip) == family))
+    };
+    !spec.is_exclusive() && !has_only(Ipv4) && !has_only(Ipv6)
+}
+
+impl<'a> Pipeline<'a> {
+    /// Adds a separate answer for the family that the main answer lacks, if it lacks one.
+    pub(super) fn with_missing_family(
+        &self,
+        mut main: Selection,
+        memory: &mut Memory<'a>,
+    ) -> Selection {
+        let family = if self.keeps_only_ipv4(&main, memory) {
+            main = Selection { active: main.active, basis: Basis::Healthy, ..Selection::default() };
+            Ipv4
+        } else if let Some(family) = self.missing_family(&main) {
+            let may_move = !self.is_lost_by_failure(family, memory);
+            memory.family_pool = self.family_pool(family, &main, memory, may_move);
+            family
+        } else {
+            memory.family_pool = None;
+            return main;
+        };
+        let (served, basis) = match (memory.family_pool, family) {
+            (Some(pool), _) => {
+                let served: Vec<Served> = self.usable_in(pool, family, memory).map(serve).collect();
+                let is_forced = served.iter().any(|it| self.health(&it.endpoint).forced.is_some());
+                (served, if is_forced { Basis::Ordered } else { Basis::Healthy })
+            }
+            (None, Ipv4) => self.ipv4_last_resort(&main, memory),
+            (None, Ipv6) => self.ipv6_last_resort(memory),
+        };
+        if !served.is_empty() || basis == Basis::AllDown {
+            let endpoints = served.iter().map(|served| served.endpoint.clone()).collect();
+            let pool = memory.family_pool.map(|pool| pool.name.clone());
+            main.family = Some(Box::new(FamilyAnswer { family, pool, endpoints, basis }));
+            main.served.extend(served);
+        }
+        main
+    }
+
+    /// Gives the missing family a standby, as part of a proposed failover.
+    pub(super) fn fail_family_over(&self, memory: &mut Memory<'a>) {
+        if !self.is_dual_stack {
+            return;
+        }
+        let serving = self.choose_pool(memory);
+        let service_moves = serving.is_some_and(|pool| !memory.is_serving(pool));
+        memory.serving = serving;
+        let main = self.main_answer(memory);
+        let family = self.missing_family(&main);
+        let standby = family.and_then(|family| self.family_pool(family, &main, memory, true));
+        // The gates see one destination, so one that needs an approval follows in its own move.
+        memory.family_pool = standby.filter(|pool| !(service_moves && self.lacks_headroom(pool)));
+    }
+
+    /// Moves a family that has failed over to a better standby.
+    pub(super) fn fail_family_back(&self, draft: &mut Draft<'a>) {
+        if let Some(answer) = &draft.answer.family
+            && let Some(present) = draft.memory.family_pool
+            && let Some(pool) = self.best_for(answer.family, &draft.memory)
+            && self.is_improvement(pool, present)
+            && let up_since @ Some(_) = self.family_up_since(pool, answer.family, &draft.memory)
+        {
+            let next = Memory { family_pool: Some(pool), ..draft.memory.clone() };
+            self.propose(draft, next, Motive::Failback { pool, up_since });
+        }
+    }
+
+    /// Returns the family that the service should answer, and that an answer has no address of.
+    fn missing_family(&self, main: &Selection) -> Option<AddressFamily> {
+        if !self.is_dual_stack || main.basis == Basis::AllDown {
+            return None;
+        }
+        let Families { hosts, allows_cname } = self.inputs.families;
+        if main.served.iter().all(|served| hosts.ips(&served.address).is_empty()) {
+            return (!allows_cname).then_some(Ipv4);
+        }
+        let serving = self.pools.iter().position(|pool| Some(&pool.name) == main.active.as_ref());
+        AddressFamily::ALL.into_iter().find(|family| {
+            let pools = match (family, serving) {
+                (Ipv6, Some(serving)) => &self.pools[..=serving],
+                _ => &self.pools[..],
+            };
+            let mut declared = pools.iter().flat_map(|pool| &pool.endpoints);
+            !self.answers(main, *family) && declared.any(|it| self.has_family(&it.address, *family))
+        })
+    }
+
+    /// Returns the pool that has answered a family if it still can, or else the best one.
+    fn family_pool(
+        &self,
+        family: AddressFamily,
+        main: &Selection,
+        memory: &Memory<'a>,
+        may_move: bool,
+    ) -> Option<&'a Pool> {
+        memory.home?;
+        let answered = self.previously_served(family).filter_map(|it| self.pool(Some(&it.pool)));
+        let mut present = memory.family_pool.into_iter().chain(answered);
+        present.find(|pool| self.can_answer(pool, family, memory)).or_else(|| {
+            // A held move to another region must not hold the move of the other family.
+            let service_moves = main.active != self.inputs.previous.answer.active;
+            let best = self.best_for(family, memory)?;
+            (may_move && !(service_moves && self.crosses_region(best))).then_some(best)
+        })
+    }
+
+    /// Returns `true` if a family lacks an answer because of failures, and not of an override or an
+    /// edit. Giving it another pool is then a failover.
+    fn is_lost_by_failure(&self, family: AddressFamily, memory: &Memory<'a>) -> bool {
+        let previous = self.inputs.previous.answer;
+        let mut served = self.previously_served(family).peekable();
+        if served.peek().is_some() {
+            return served.all(|it| {
+                memory.admission.get(&it.endpoint) == Some(&Admission::Out)
+                    && !self.is_excluded(&it.endpoint)
+            });
+        }
+        let is_newly_declared = family == Ipv4
+            && previous.separate(family).is_none()
+            && !self.all_members(family).any(|(_, endpoint)| memory.is_removed(endpoint));
+        !is_newly_declared && previous.basis != Basis::AllDown && !previous.served.is_empty()
+    }
+
+    /// Returns the best pool for a family: by its verdicts, then by `min_up`, then by rank.
+    fn best_for(&self, family: AddressFamily, memory: &Memory<'a>) -> Option<&'a Pool> {
+        let can_serve = |it: &Endpoint| self.is_usable(it, memory) && !self.has_failed(&it.name);
+        self.standbys()
+            .filter(|pool| self.members_of(pool, family).any(|(_, endpoint)| can_serve(endpoint)))
+            .min_by_key(|pool| {
+                (self.family_up_since(pool, family, memory).is_none(), !has_min_up(pool, can_serve))
+            })
+    }
+
+    fn family_up_since(
+        &self,
+        pool: &'a Pool,
+        family: AddressFamily,
+        memory: &Memory<'a>,
+    ) -> Option<Timestamp> {
+        let usable = self.usable_in(pool, family, memory);
+        usable.filter_map(|(_, endpoint)| self.health(&endpoint.name).up_since).min()
+    }
+
+    /// Returns `true` if IPv4 has failed over, the serving pool has then lost IPv6 too, and a gate
+    /// holds the rest of the failover. IPv4 is then answered alone.
+    fn keeps_only_ipv4(&self, main: &Selection, memory: &Memory<'a>) -> bool {
+        let previous = self.inputs.previous.answer;
+        main.basis == Basis::AllDown
+            && main.active == previous.active
+            && previous.separate(Ipv4).is_some_and(|answer| answer.pool.is_some())
+            && memory.serving.is_some_and(|pool| self.members_of(pool, Ipv6).next().is_some())
+            && memory.family_pool.is_some_and(|pool| self.can_answer(pool, Ipv4, memory))
+    }
+
+    /// Forgets the standby of IPv4 once it is not needed, so that a held IPv6 does not inherit it.
+    pub(super) fn release_ipv4_standby(&self, from: &Selection, memory: &mut Memory<'a>) {
+        if from.separate(Ipv4).is_none() || !from.is_all_down_in(Ipv6) {
+            return;
+        }
+        let main = self.main_answer(memory);
+        if main.basis != Basis::AllDown && self.missing_family(&main) != Some(Ipv4) {
+            memory.family_pool = None;
+        }
+    }
+
+    /// Returns `true` if IPv6 had no address only because its failover was held.
+    pub(super) fn was_ipv6_held(&self) -> bool {
+        let previous = self.inputs.previous;
+        let was_usable = |(_, endpoint): Member<'_>| {
+            previous.memory.admission.get(&endpoint.name) == Some(&Admission::In)
+                && !self.is_excluded(&endpoint.name)
+        };
+        previous.answer.is_all_down_in(Ipv6)
+            && (previous.answer.family_pool().is_some() || self.all_members(Ipv6).any(was_usable))
+    }
+
+    /// Without a pool, IPv6 keeps only endpoints whose new address awaits its verdict.
+    fn ipv6_last_resort(&self, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
+        let included = || self.all_members(Ipv6).filter(|(_, it)| !self.is_excluded(&it.name));
+        let unchecked: Vec<Served> = included()
+            .filter(|(_, it)| self.is_in_reserve(it, memory) && self.was_served(it))
+            .map(serve)
+            .collect();
+        let has_failed = unchecked.is_empty() && included().any(|(_, it)| memory.is_removed(it));
+        (unchecked, if has_failed { Basis::AllDown } else { Basis::Unjudged })
+    }
+
+    /// Without a pool, IPv4 gets unchecked or avoided endpoints, or else the all-down policy.
+    fn ipv4_last_resort(&self, main: &Selection, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
+        let spec = self.inputs.spec;
+        let is_serving = |pool: &Pool| main.active.as_ref().is_none_or(|it| *it == pool.name);
+        let reachable = self.all_members(Ipv4).filter(|(pool, endpoint)| {
+            is_serving(pool) || self.was_served(endpoint) || !self.inputs.limits.confines_fail_open
+        });
+        let reachable: Vec<Member<'a>> = reachable.collect();
+        let reserve = reachable.iter().copied().filter(|(_, it)| self.is_in_reserve(it, memory));
+        let order = |(pool, endpoint): &Member<'_>| {
+            let is_served = self.was_served(endpoint);
+            (!is_served, self.avoided.get(&endpoint.name).copied(), !is_served && !is_serving(pool))
+        };
+        if let Some(first @ (pool, endpoint)) = reserve.clone().min_by_key(order) {
+            let peers = reserve
+                .filter(|member| order(member) == order(&first))
+                .filter(|(other, peer)| other.name == pool.name || self.was_served(peer));
+            let basis =
+                if self.is_excluded(&endpoint.name) { Basis::Ordered } else { Basis::Unjudged };
+            return (peers.map(serve).collect(), basis);
+        }
+        // The all-down policy must not make a move that a gate holds.
+        if self.pools.iter().any(|pool| self.can_answer(pool, Ipv4, memory)) {
+            let kept = reachable.into_iter().filter(|(_, endpoint)| self.was_served(endpoint));
+            return (kept.map(serve).collect(), Basis::AllDown);
+        }
+        // The primary has only IPv6, and a standby would refuse the writes of dual-stack clients.
+        let has_fallback = matches!(spec.failover.all_down, AllDown::Fallback(_));
+        if spec.follows_primary() && !has_fallback && self.answers(main, Ipv6) {
+            return (Vec::new(), Basis::AllDown);
+        }
+        if self.pin.is_none() {
+            let mut answer = self.all_down(memory.serving);
+            answer.served.retain(|served| self.has_family(&served.address, Ipv4));
+            if answer.refused || !answer.served.is_empty() {
+                return (answer.served, Basis::AllDown);
+            }
+        }
+        (self.without_excluded(reachable), Basis::AllDown)
+    }
+
+    /// Returns `true` if an endpoint is unusable only because it is avoided or unchecked.
+    fn is_in_reserve(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
+        !memory.is_removed(endpoint)
+            && !self.is_usable(endpoint, memory)
+            && self.health(&endpoint.name).forced != Some(Verdict::Down)
+    }
+
+    /// Returns `true` if an address is of a family; never for a service that has only one.
+    pub(super) fn has_family(&self, address: &Address, family: AddressFamily) -> bool {
+        self.is_dual_stack && self.inputs.families.hosts.has(address, family)
+    }
+
+    pub(super) fn answers(&self, answer: &Selection, family: AddressFamily) -> bool {
+        answer.served.iter().any(|served| self.has_family(&served.address, family))
+    }
+
+    fn previously_served(&self, family: AddressFamily) -> impl Iterator<Item = &'a Served> {
+        self.inputs.previous.answer.served_to(family, self.inputs.families.hosts)
+    }
+
+    /// Returns a pool's endpoints of a family; none while another pool is pinned.
+    fn members_of(
+        &self,
+        pool: &'a Pool,
+        family: AddressFamily,
+    ) -> impl Iterator<Item = Member<'a>> {
+        let is_allowed = self.pin.is_none_or(|pinned| pinned.name == pool.name);
+        members(pool).filter(move |(_, it)| is_allowed && self.has_family(&it.address, family))
+    }
+
+    fn all_members(&self, family: AddressFamily) -> impl Iterator<Item = Member<'a>> {
+        self.pools.iter().flat_map(move |pool| self.members_of(pool, family))
+    }
+
+    fn usable_in(
+        &self,
+        pool: &'a Pool,
+        family: AddressFamily,
+        memory: &Memory<'a>,
+    ) -> impl Iterator<Item = Member<'a>> {
+        self.members_of(pool, family).filter(|(_, endpoint)| self.is_usable(endpoint, memory))
+    }
+
+    fn can_answer(&self, pool: &'a Pool, family: AddressFamily, memory: &Memory<'a>) -> bool {
+        self.usable_in(pool, family, memory).next().is_some()
+    }
+}

@@ -1,0 +1,144 @@
+//! Stage 1, health: what verdicts and overrides say about each endpoint and pool.
+
+use alloc::collections::BTreeMap;
+
+use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::spec::{Endpoint, Pool, Service};
+
+use super::{Inputs, Memory, Pipeline};
+use crate::intent::{Intent, IntentEffect, Precedence};
+use crate::quorum::Verdict;
+
+/// The verdict on an endpoint, and what overrides make of it.
+pub type EndpointHealth = crate::decision::Footing;
+
+/// Marks the endpoints that overrides avoid or force. Of two that force one, the later counts.
+pub fn apply_overrides(
+    spec: &Service,
+    overrides: &[Intent],
+    health: &mut BTreeMap<EndpointName, EndpointHealth>,
+) {
+    if overrides.is_empty() {
+        return;
+    }
+    for (pool, endpoint) in spec.endpoints() {
+        let Some(health) = health.get_mut(&endpoint.name) else { continue };
+        health.drained = avoidance(overrides, &pool.name, &endpoint.name).is_some();
+        for record in overrides.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name)) {
+            if record.applies(IntentEffect::ForceDown) {
+                health.forced = Some(Verdict::Down);
+            } else if record.applies(IntentEffect::ForceUp) {
+                health.forced = Some(Verdict::Up);
+                health.up_since = Some(health.up_since.unwrap_or(record.start).min(record.start));
+            }
+        }
+    }
+}
+
+/// Returns the strongest record that avoids an endpoint.
+pub fn avoidance<'a>(
+    overrides: &'a [Intent],
+    pool: &PoolName,
+    endpoint: &EndpointName,
+) -> Option<&'a Intent> {
+    overrides
+        .iter()
+        .filter(|record| record.applies(IntentEffect::Avoid))
+        .filter(|record| record.selector.covers(pool, endpoint))
+        .filter(|record| record.cancelled_by(overrides, pool, endpoint).is_none())
+        .max_by_key(|record| record.precedence())
+}
+
+/// Returns how strongly each avoided endpoint is avoided.
+///
+/// Two kinds are avoided without a record, and least of all: a lagging database standby, and the
+/// pool with a share, which is added after the rest of the answer has been chosen.
+pub(super) fn avoided_endpoints<'a>(
+    inputs: &Inputs<'a>,
+    shared: Option<&Pool>,
+) -> BTreeMap<&'a EndpointName, Precedence> {
+    let mut avoided = BTreeMap::new();
+    for (pool, endpoint) in inputs.spec.endpoints() {
+        let is_drained = inputs.health.get(&endpoint.name).is_some_and(|health| health.drained);
+        if is_drained || shared.is_some_and(|shared| shared.name == pool.name) {
+            let record = avoidance(inputs.overrides, &pool.name, &endpoint.name);
+            let strength = record.map_or(Precedence::Automatic, Intent::precedence);
+            avoided.insert(&endpoint.name, strength);
+        }
+    }
+    avoided
+}
+
+/// Returns `true` if at least `min_up` endpoints of a pool pass a test.
+pub(super) fn has_min_up(pool: &Pool, test: impl Fn(&Endpoint) -> bool) -> bool {
+    pool.endpoints.iter().filter(|endpoint| test(endpoint)).count() >= usize::from(pool.min_up)
+}
+
+impl Pipeline<'_> {
+    pub(super) fn health(&self, endpoint: &EndpointName) -> EndpointHealth {
+        self.inputs.health.get(endpoint).copied().unwrap_or_default()
+    }
+
+    /// Returns the forced verdict, or else the last one, however old it is.
+    pub(super) fn last_verdict(&self, endpoint: &EndpointName) -> Verdict {
+        let health = self.health(endpoint);
+        health.forced.unwrap_or(health.judged)
+    }
+
+    /// Returns `true` if the observers last found an endpoint down, and it is not forced up.
+    pub(super) fn has_failed(&self, endpoint: &EndpointName) -> bool {
+        let health = self.health(endpoint);
+        health.judged == Verdict::Down && health.forced != Some(Verdict::Up)
+    }
+
+    /// Returns `true` if an endpoint is avoided or forced down.
+    pub(super) fn is_excluded(&self, endpoint: &EndpointName) -> bool {
+        self.avoided.contains_key(endpoint) || self.health(endpoint).forced == Some(Verdict::Down)
+    }
+
+    /// Returns `true` if an endpoint is forced up, or is admitted and not forced down.
+    pub(super) fn is_alive(&self, endpoint: &Endpoint, memory: &Memory<'_>) -> bool {
+        match self.health(&endpoint.name).forced {
+            Some(forced) => forced == Verdict::Up,
+            None => memory.is_admitted(endpoint),
+        }
+    }
+
+    /// Returns `true` if an endpoint is alive and not avoided.
+    pub(super) fn is_usable(&self, endpoint: &Endpoint, memory: &Memory<'_>) -> bool {
+        self.is_alive(endpoint, memory) && !self.avoided.contains_key(&endpoint.name)
+    }
+
+    /// Returns `true` if a pool has enough usable endpoints that are up by fresh verdicts.
+    pub(super) fn is_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+        has_min_up(pool, |it| {
+            self.is_usable(it, memory) && self.health(&it.name).verdict() == Verdict::Up
+        })
+    }
+
+    /// Like [`Self::is_up`], but stale verdicts count too.
+    pub(super) fn was_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+        has_min_up(pool, |it| {
+            self.is_usable(it, memory) && self.last_verdict(&it.name) == Verdict::Up
+        })
+    }
+
+    /// Returns `true` if a pool is below `min_up` only because new endpoints have no verdict yet.
+    pub(super) fn awaits_verdicts(pool: &Pool, memory: &Memory<'_>) -> bool {
+        !has_min_up(pool, |it| memory.is_admitted(it))
+            && has_min_up(pool, |it| !memory.is_removed(it))
+    }
+
+    /// Returns `true` if failures, and not overrides, have brought a pool below `min_up`.
+    pub(super) fn is_down(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+        let passes_checks = |it: &Endpoint| {
+            memory.is_admitted(it) && self.health(&it.name).known() != Verdict::Down
+        };
+        let can_serve = |it: &Endpoint| {
+            self.is_usable(it, memory) && self.health(&it.name).verdict() != Verdict::Down
+        };
+        !Self::awaits_verdicts(pool, memory)
+            && !has_min_up(pool, passes_checks)
+            && !has_min_up(pool, can_serve)
+    }
+}

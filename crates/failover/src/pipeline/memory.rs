@@ -1,0 +1,92 @@
+//! What one decision passes on to the next.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::small_map::SmallMap;
+use holdfast_types::spec::{Endpoint, Pool};
+
+use crate::selection::{Admission, Automatic};
+
+/// The state from which the answer follows. Only the `failover` policy chooses pools.
+#[derive(Debug, Clone)]
+pub(super) struct Memory<'a> {
+    /// The pool that serves when no override diverts traffic.
+    pub(super) home: Option<&'a Pool>,
+    /// The pool that serves.
+    pub(super) serving: Option<&'a Pool>,
+    /// The pool that serves the address family which the serving pool lacks.
+    pub(super) family_pool: Option<&'a Pool>,
+    pub(super) admission: SmallMap<EndpointName, Admission>,
+    /// The percentage of its weight that each degraded endpoint keeps.
+    pub(super) lowered: BTreeMap<EndpointName, u8>,
+    /// The pools that may take a spill.
+    pub(super) spill_pools: Vec<PoolName>,
+}
+
+fn name_of(pool: Option<&Pool>) -> Option<&PoolName> {
+    pool.map(|pool| &pool.name)
+}
+
+impl Memory<'_> {
+    pub(super) fn admission_of(&self, endpoint: &Endpoint) -> Admission {
+        self.admission.get(&endpoint.name).copied().unwrap_or(Admission::New)
+    }
+
+    pub(super) fn is_admitted(&self, endpoint: &Endpoint) -> bool {
+        self.admission_of(endpoint) == Admission::In
+    }
+
+    pub(super) fn is_removed(&self, endpoint: &Endpoint) -> bool {
+        self.admission_of(endpoint) == Admission::Out
+    }
+
+    pub(super) fn is_home(&self, pool: &Pool) -> bool {
+        name_of(self.home) == Some(&pool.name)
+    }
+
+    pub(super) fn is_serving(&self, pool: &Pool) -> bool {
+        name_of(self.serving) == Some(&pool.name)
+    }
+
+    /// Returns a copy in which the selected endpoints have this admission.
+    pub(super) fn with(
+        &self,
+        admission: Admission,
+        selects: impl Fn(&EndpointName) -> bool,
+    ) -> Self {
+        let mut next = self.clone();
+        for (name, present) in &mut next.admission {
+            if selects(name) {
+                *present = admission;
+            }
+        }
+        next
+    }
+
+    /// Returns the stored form. The serving pool is stored with the answer.
+    pub(super) fn into_stored(self) -> Automatic {
+        Automatic {
+            active: name_of(self.home).cloned(),
+            detour: None,
+            admission: self.admission,
+            family_pool: name_of(self.family_pool).cloned(),
+            lowered: self.lowered,
+            spill_pools: self.spill_pools,
+        }
+    }
+
+    fn pool_names(&self) -> [Option<&PoolName>; 3] {
+        [self.home, self.serving, self.family_pool].map(name_of)
+    }
+}
+
+impl PartialEq for Memory<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        self.pool_names() == other.pool_names()
+            && self.admission == other.admission
+            && self.lowered == other.lowered
+            && self.spill_pools == other.spill_pools
+    }
+}

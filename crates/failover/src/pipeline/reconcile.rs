@@ -1,0 +1,145 @@
+//! The first round: fits the previous memory to the service as it is now declared.
+//!
+//! An edit passes no gate, but it must not leave a service worse off than necessary. A pool that
+//! it empties hands over to one that is up. Only if there is none, new endpoints are served before
+//! their first verdict.
+
+use holdfast_types::spec::{Policy, Pool};
+
+use super::health::has_min_up;
+use super::{Draft, Memory, Pipeline, Previous};
+use crate::decision::Basis;
+use crate::quorum::Verdict;
+use crate::selection::Admission;
+
+impl<'a> Pipeline<'a> {
+    /// Returns the answer that overrides and edits give, before any new verdict changes it.
+    pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
+        let previous = self.inputs.previous.answer;
+        let mut memory = self.without_unserved_failures(&self.recall(), previous);
+        if self.inputs.spec.policy == Policy::Failover {
+            memory.home = self.home_pool(&memory);
+        }
+        if self.inputs.is_edited {
+            self.drop_undeclared_load(&mut memory);
+            self.replace_removed_endpoints(&mut memory);
+        }
+        self.release_ipv4_standby(previous, &mut memory);
+        let mut answer = self.answer(&mut memory);
+        let is_emptied = answer.basis == Basis::AllDown && previous.basis != Basis::AllDown;
+        if is_emptied
+            && memory.home.is_some()
+            && let Some(standby) = self.first_up(&memory).filter(|it| !self.crosses_region(it))
+        {
+            memory.home = Some(standby);
+            answer = self.answer(&mut memory);
+        }
+        let is_overridden = !answer.same_answer(previous);
+        Draft { memory, answer, is_overridden, cause: None, blocked: None, recheck: None }
+    }
+
+    /// Returns the previous memory for the declared endpoints, without a home pool.
+    fn recall(&self) -> Memory<'a> {
+        let Previous { memory: stored, answer, .. } = self.inputs.previous;
+        let is_replaced = self.is_replaced();
+        let admissions = self.inputs.spec.endpoints().map(|(_, endpoint)| {
+            let admission = match stored.admission.get(&endpoint.name) {
+                _ if is_replaced => Admission::In,
+                Some(known) => *known,
+                None if self.is_new_service() => Admission::In,
+                None => Admission::New,
+            };
+            (endpoint.name.clone(), admission)
+        });
+        Memory {
+            home: None,
+            serving: self.pool(answer.active.as_ref()),
+            family_pool: self.pool(stored.family_pool.as_ref()),
+            admission: admissions.collect(),
+            lowered: stored.lowered.clone(),
+            spill_pools: stored.spill_pools.clone(),
+        }
+    }
+
+    /// Returns `true` if endpoints are served unchecked, so that a new service resolves at once.
+    fn is_new_service(&self) -> bool {
+        let Previous { answer, last_good, .. } = self.inputs.previous;
+        let awaits_first_verdict = answer.basis == Basis::Unjudged && last_good.is_none();
+        let has_no_answer = answer.served.is_empty() && !answer.refused;
+        awaits_first_verdict || has_no_answer
+    }
+
+    /// Returns `true` if an edit has replaced everything in a service that was down.
+    fn is_replaced(&self) -> bool {
+        let is_open = |pool: &Pool| pool.endpoints.iter().any(|it| !self.is_excluded(&it.name));
+        self.inputs.is_edited
+            && self.inputs.previous.answer.basis == Basis::AllDown
+            && self.has_no_verdicts()
+            && self.preferred_pool().is_some_and(is_open)
+    }
+
+    pub(super) fn has_no_verdicts(&self) -> bool {
+        self.inputs.health.values().all(|health| health.judged == Verdict::Unknown)
+    }
+
+    fn preferred_pool(&self) -> Option<&'a Pool> {
+        self.pools.iter().copied().min_by_key(|pool| pool.endpoints.is_empty())
+    }
+
+    /// Returns the previous home pool, unless it is gone or a pin has led back to a better one.
+    fn home_pool(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
+        if self.inputs.is_edited && (self.is_new_service() || self.is_replaced()) {
+            return self.preferred_pool();
+        }
+        let previous = self.pool(self.inputs.previous.memory.active.as_ref());
+        let previous = previous.filter(|pool| !pool.endpoints.is_empty());
+        let pinned = self.pin.filter(|pool| self.is_up(pool, memory));
+        let is_viable = |it: &&Pool| Self::awaits_verdicts(it, memory) || self.is_up(it, memory);
+        previous
+            .into_iter()
+            .chain(pinned)
+            .min_by_key(|pool| self.usual_rank(pool))
+            .or_else(|| self.pools.iter().copied().find(is_viable))
+            .or_else(|| self.preferred_pool())
+    }
+
+    /// Makes up for the endpoints that an edit took from the home pool, or from the whole service.
+    fn replace_removed_endpoints(&self, memory: &mut Memory<'a>) {
+        let has_enough = match memory.home {
+            Some(home) => has_min_up(home, |endpoint| memory.is_admitted(endpoint)),
+            None => memory.admission.values().any(|admission| *admission == Admission::In),
+        };
+        if has_enough {
+            return;
+        }
+        if let Some(home) = memory.home
+            && let Some(standby) = self.standby_after_edit(home, memory)
+        {
+            let is_temporary = Self::awaits_verdicts(home, memory)
+                && self.usual_rank(home) < self.usual_rank(standby);
+            if !is_temporary {
+                memory.home = Some(standby);
+            }
+        } else if self.inputs.previous.answer.basis != Basis::AllDown {
+            for (pool, endpoint) in self.inputs.spec.endpoints() {
+                let is_needed = memory.home.is_none() || memory.is_home(pool);
+                if is_needed && memory.admission_of(endpoint) == Admission::New {
+                    memory.admission.insert(endpoint.name.clone(), Admission::In);
+                }
+            }
+        }
+    }
+
+    /// Returns the pool that takes over from an emptied home pool.
+    fn standby_after_edit(&self, home: &Pool, memory: &Memory<'a>) -> Option<&'a Pool> {
+        if !Self::awaits_verdicts(home, memory) {
+            return self.first_up(memory);
+        }
+        // A gate that holds moves would also hold the way back to the new endpoints.
+        let is_held = self.inputs.limits.hold.is_some() || self.is_automation_off();
+        let was_down = self.inputs.previous.answer.basis == Basis::AllDown;
+        let is_allowed = |pool: &&Pool| was_down || !is_held && !self.crosses_region(pool);
+        let still_serves = |pool: &&Pool| has_min_up(pool, |it| self.is_usable(it, memory));
+        memory.serving.filter(still_serves).or_else(|| self.first_up(memory).filter(is_allowed))
+    }
+}

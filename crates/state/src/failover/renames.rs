@@ -1,0 +1,285 @@
+//! Renames: health, the chosen pool and overrides follow addresses, so a rename moves no traffic.
+//!
+//! The stored service is renamed before an edit is applied to it. What names a pool or an endpoint
+//! from outside the service cannot follow, and such an edit is refused.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::format;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::mem::take;
+
+use holdfast_failover::decision::{Selection, Served};
+use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelector};
+use holdfast_failover::overrides::{Order, Override, Scope};
+use holdfast_failover::placement::Guidance;
+use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
+use holdfast_types::spec::{Endpoint, Pool, Service};
+
+use crate::log::command::Rejection;
+use crate::pipeline::ApplyContext;
+use crate::{ServiceState, State};
+
+type Member<'a> = (&'a Pool, &'a Endpoint);
+
+/// New names by old ones.
+struct Names<N>(BTreeMap<N, N>);
+
+impl<N: Ord + Clone> Names<N> {
+    /// Takes the pairs that are renames: each name once, and none onto a name that stays in use.
+    fn new<'a>(
+        pairs: impl Iterator<Item = (&'a N, &'a N)> + Clone,
+        old: impl Iterator<Item = &'a N>,
+    ) -> Self
+    where
+        N: 'a,
+    {
+        let kept: BTreeSet<&N> =
+            pairs.clone().filter(|(from, to)| from == to).map(|it| it.0).collect();
+        let mut taken = BTreeSet::new();
+        let mut names = BTreeMap::new();
+        for (from, to) in pairs {
+            if !kept.contains(from) && !names.contains_key(from) && taken.insert(to) {
+                names.insert(from.clone(), to.clone());
+            }
+        }
+        let mut staying: Vec<N> = old.filter(|name| !names.contains_key(*name)).cloned().collect();
+        while let Some(name) = staying.pop() {
+            if let Some(from) = names.iter().find(|(_, to)| **to == name).map(|it| it.0.clone()) {
+                names.remove(&from);
+                staying.push(from);
+            }
+        }
+        Self(names)
+    }
+
+    fn apply(&self, name: &mut N) {
+        if let Some(new) = self.0.get(name) {
+            *name = new.clone();
+        }
+    }
+
+    fn apply_to_set(&self, names: &mut BTreeSet<N>) {
+        *names = names.iter().map(|name| self.0.get(name).unwrap_or(name).clone()).collect();
+    }
+
+    fn apply_to_keys<M, V>(&self, map: &mut M)
+    where
+        M: Default + IntoIterator<Item = (N, V)> + FromIterator<(N, V)>,
+    {
+        let renamed = |(name, value): (N, V)| (self.0.get(&name).cloned().unwrap_or(name), value);
+        *map = take(map).into_iter().map(renamed).collect();
+    }
+}
+
+/// The pools and endpoints that an edit renames.
+struct Renames {
+    pools: Names<PoolName>,
+    endpoints: Names<EndpointName>,
+}
+
+/// Returns the servers that an edit keeps, as they were and as they will be.
+fn kept_servers<'a>(old: &'a Service, new: &'a Service) -> Vec<[Member<'a>; 2]> {
+    let mut by_address: BTreeMap<_, Vec<Member<'a>>> = BTreeMap::new();
+    for (pool, endpoint) in new.endpoints() {
+        by_address.entry((&endpoint.address, endpoint.port)).or_default().push((pool, endpoint));
+    }
+    let successor = |(pool, endpoint): Member<'a>| {
+        let same = by_address.get(&(&endpoint.address, endpoint.port))?.iter().copied();
+        let closest =
+            same.min_by_key(|(to, it)| (it.name != endpoint.name, to.name != pool.name))?;
+        Some([(pool, endpoint), closest])
+    };
+    old.endpoints().filter_map(successor).collect()
+}
+
+impl Renames {
+    fn between(old: &Service, new: &Service) -> Self {
+        let kept = kept_servers(old, new);
+        let pools = kept.iter().map(|[(from, _), (to, _)]| (&from.name, &to.name));
+        let endpoints = kept.iter().map(|[(_, from), (_, to)]| (&from.name, &to.name));
+        Self {
+            pools: Names::new(pools, old.pools.iter().map(|pool| &pool.name)),
+            endpoints: Names::new(endpoints, old.endpoints().map(|(_, endpoint)| &endpoint.name)),
+        }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.pools.0.is_empty() && self.endpoints.0.is_empty()
+    }
+
+    fn in_override(&self, stored: &Override) -> Override {
+        let mut renamed = stored.clone();
+        renamed.target.iter_mut().for_each(|pool| self.pools.apply(pool));
+        match &mut renamed.order {
+            Order::Pin(pool) => self.pools.apply(pool),
+            Order::Drain(scope) | Order::ForceUp(scope) | Order::ForceDown(scope) => match scope {
+                Scope::Pool(pool) => self.pools.apply(pool),
+                Scope::Endpoint(endpoint) => self.endpoints.apply(endpoint),
+            },
+            Order::LowerTtl(_) => {}
+        }
+        renamed
+    }
+
+    fn in_served(&self, served: &mut Served) {
+        self.pools.apply(&mut served.pool);
+        self.endpoints.apply(&mut served.endpoint);
+    }
+
+    fn in_answer(&self, answer: &mut Selection) {
+        answer.active.iter_mut().for_each(|pool| self.pools.apply(pool));
+        answer.served.iter_mut().for_each(|served| self.in_served(served));
+        if let Some(family) = &mut answer.family {
+            family.pool.iter_mut().for_each(|pool| self.pools.apply(pool));
+            family.endpoints.iter_mut().for_each(|endpoint| self.endpoints.apply(endpoint));
+        }
+    }
+
+    fn in_guidance(&self, guidance: &mut Guidance) {
+        self.endpoints.apply_to_set(&mut guidance.window_drains);
+        guidance.evacuated_home.iter_mut().for_each(|pool| self.pools.apply(pool));
+        if let Some(placed) = &mut guidance.placement {
+            self.pools.apply_to_set(&mut placed.layout.drained);
+            placed
+                .layout
+                .pool
+                .iter_mut()
+                .chain(&mut placed.from)
+                .for_each(|it| self.pools.apply(it));
+        }
+        for record in &mut guidance.intents {
+            match &mut record.selector {
+                IntentSelector::Pools(pools) => self.pools.apply_to_set(pools),
+                IntentSelector::Endpoints(endpoints) => self.endpoints.apply_to_set(endpoints),
+                IntentSelector::Service => {}
+            }
+        }
+    }
+
+    fn in_service(&self, service: &mut ServiceState) {
+        for pool in &mut Arc::make_mut(&mut service.spec).pools {
+            self.pools.apply(&mut pool.name);
+            pool.endpoints.iter_mut().for_each(|endpoint| self.endpoints.apply(&mut endpoint.name));
+        }
+        self.endpoints.apply_to_keys(&mut service.endpoints);
+        let memory = &mut service.automatic;
+        self.endpoints.apply_to_keys(&mut memory.admission);
+        self.endpoints.apply_to_keys(&mut memory.lowered);
+        let pools = memory.active.iter_mut().chain(&mut memory.family_pool);
+        pools.chain(&mut memory.spill_pools).for_each(|pool| self.pools.apply(pool));
+        for answer in service.last_good.iter_mut().chain([&mut service.selection]) {
+            self.in_answer(Arc::make_mut(answer));
+        }
+        self.in_guidance(&mut service.guidance);
+        let rerouting = &mut *service.rerouting;
+        rerouting.spots.iter_mut().for_each(|spot| self.endpoints.apply(&mut spot.endpoint));
+        rerouting.routes.values_mut().flatten().for_each(|served| self.in_served(served));
+    }
+}
+
+impl State {
+    fn renamed_service(&self, new: &Service) -> Option<(&ServiceState, Renames)> {
+        let stored = self.data.services.get(&new.id)?;
+        // Registrations, the most frequent edits, only add endpoints.
+        let only_grows = |old: &Pool| {
+            new.pools
+                .iter()
+                .any(|it| it.name == old.name && it.endpoints.starts_with(&old.endpoints))
+        };
+        let applies = self.data.logic_version >= OVERRIDE_RECORDS
+            && !stored.spec.pools.iter().all(only_grows);
+        applies.then(|| (&**stored, Renames::between(&stored.spec, new)))
+    }
+
+    /// Gives the stored service and its overrides the names of an edit.
+    pub(super) fn follow_renames(&mut self, work: &mut ApplyContext<'_>, new: &Service) {
+        let Some((stored, renames)) = self.renamed_service(new).filter(|(_, it)| !it.is_empty())
+        else {
+            return;
+        };
+        work.before_rename.entry(new.id.clone()).or_insert(stored.selection.clone());
+        let overrides: Vec<Override> =
+            self.orders_of(&new.id).map(|it| renames.in_override(it)).collect();
+        for renamed in overrides {
+            self.put_order(renamed);
+        }
+        self.change_service(&new.id, |service, _| renames.in_service(service));
+    }
+
+    /// Checks that an edit cancels no override by changing or removing a name.
+    pub(super) fn check_overrides_kept(&self, new: &Service) -> Result<(), Rejection> {
+        let Some((stored, renames)) = self.renamed_service(new) else { return Ok(()) };
+        let id = &new.id;
+        let refused = |problem: String, command: String| {
+            Err(Rejection::Unsafe {
+                problem,
+                next_step: format!("apply this after that has ended: {command}"),
+            })
+        };
+        let mut open = self
+            .data
+            .runs
+            .values()
+            .filter(|it| it.is_open() && self.region_changed_by(it).is_none());
+        if !renames.pools.0.is_empty()
+            && let Some(run) = open.find(|it| it.targets.contains_key(id))
+        {
+            let problem =
+                format!("run {} of plan {} refers to the pools of {id} by name", run.id, run.plan);
+            return refused(problem, format!("holdfast plan status {}", run.id));
+        }
+        if !renames.is_empty()
+            && (stored.guidance.fault.is_some() || stored.guidance.probe_fault.is_some())
+        {
+            return refused(
+                format!("a drill refers to the endpoints of {id} by name"),
+                "holdfast drill list".into(),
+            );
+        }
+        let overrides: Vec<Override> = self.orders_of(id).cloned().collect();
+        let renamed: Vec<Override> = overrides.iter().map(|it| renames.in_override(it)).collect();
+        let is_lost = |pool: &PoolName| new.pools.iter().all(|it| it.name != *pool);
+        if let Some(failover) = renamed.iter().find(|it| it.target.iter().any(is_lost)) {
+            let owner = IntentOwner::Failover(failover.id);
+            return refused(format!("this removes the target of {owner}"), owner.end_command(id));
+        }
+        let before = self.named_intents(&stored.spec, &overrides);
+        let after = self.named_intents(new, &renamed);
+        for [from, to] in kept_servers(&stored.spec, new) {
+            let is_renamed = from.0.name != to.0.name || from.1.name != to.1.name;
+            let owners_before = owners_of(&before, from);
+            let owners_after = owners_of(&after, to);
+            let mut changed = owners_before.symmetric_difference(&owners_after);
+            if is_renamed
+                && from.0.region == to.0.region
+                && let Some(owner) = changed.next()
+            {
+                let problem = format!(
+                    "the new names would change whether {owner} applies to {}",
+                    from.1.name
+                );
+                return refused(problem, owner.end_command(id));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the records whose selectors can depend on names.
+    fn named_intents(&self, spec: &Service, overrides: &[Override]) -> Vec<Intent> {
+        let mut records = self.window_intents(spec);
+        records.extend(overrides.iter().flat_map(|stored| Intent::from_override(stored, spec)));
+        records.extend(
+            self.data.evacuated_regions().flat_map(|(region, it)| it.intents(region, spec)),
+        );
+        records.retain(|record| !matches!(record.effect, IntentEffect::Ttl(_)));
+        records
+    }
+}
+
+fn owners_of<'a>(records: &'a [Intent], (pool, endpoint): Member<'_>) -> BTreeSet<&'a IntentOwner> {
+    let covering = records.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name));
+    covering.map(|record| &record.owner).collect()
+}

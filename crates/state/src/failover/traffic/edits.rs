@@ -1,0 +1,380 @@
+//! Finds the edits that lead from the present overrides to an operator's goal.
+//!
+//! A goal that is reached already needs none, so every command can be repeated.
+
+use alloc::collections::BTreeSet;
+use alloc::format;
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, Precedence};
+use holdfast_failover::overrides::{Order, Override, Scope, TrafficGoal};
+use holdfast_failover::pipeline::avoidance;
+use holdfast_failover::quorum::Verdict;
+use holdfast_types::id::{EndpointName, OverrideId, PoolName, RunId};
+use holdfast_types::spec::{Endpoint, Policy, Pool};
+
+use super::{DEFAULT_DURATION, TrafficEdits, TrafficRequest};
+use crate::failover::commands::set_override::check_scope;
+use crate::log::command::Rejection;
+use crate::validate::not_found;
+use crate::{ServiceState, State};
+
+/// Most endpoints whose problems a refusal names.
+const MAX_NAMED: usize = 3;
+
+/// A request, with the state of its service.
+struct Planner<'a> {
+    state: &'a State,
+    service: &'a ServiceState,
+    request: &'a TrafficRequest<'a>,
+    records: Vec<Intent>,
+    /// The pools that have endpoints, by priority.
+    pools: Vec<&'a Pool>,
+}
+
+/// Why a pool cannot take traffic.
+struct Problem {
+    why: String,
+    next_step: String,
+}
+
+impl State {
+    pub(super) fn traffic_edits(
+        &self,
+        service: &ServiceState,
+        request: &TrafficRequest<'_>,
+    ) -> Result<TrafficEdits, Rejection> {
+        let mut pools: Vec<&Pool> =
+            service.spec.pools.iter().filter(|it| !it.endpoints.is_empty()).collect();
+        pools.sort_by_key(|pool| pool.priority);
+        let planner =
+            Planner { state: self, service, request, records: self.intents_of(service), pools };
+        match request.goal {
+            TrafficGoal::Failover(pool) => planner.failover(pool.as_ref()),
+            TrafficGoal::Failback => planner.failback(),
+            TrafficGoal::Drain(scope) => planner.drain(scope),
+            TrafficGoal::Undrain(scope) => planner.undrain(scope.as_ref()),
+        }
+    }
+}
+
+impl<'a> Planner<'a> {
+    fn failover(&self, name: Option<&PoolName>) -> Result<TrafficEdits, Rejection> {
+        let first = self.first_pool()?;
+        let usual = self.usual_pool().unwrap_or(first);
+        let id = self.request.service;
+        let target = match name {
+            Some(name) => self
+                .service
+                .pool_named(name)
+                .ok_or_else(|| not_found("pool", format!("{name} of service {id}")))?,
+            None => self.default_target(usual)?,
+        };
+        let is_outranked = self.records.iter().any(|it| it.precedence() == Precedence::Destination);
+        // Only an operator who names the first pool undoes a plan's switch away from it.
+        if target.name == first.name
+            && !is_outranked
+            && (name.is_some() || usual.name == first.name)
+        {
+            return self.return_to(first, usual.name != first.name);
+        }
+        self.check_fit(target)?;
+        let mut edits = TrafficEdits {
+            target: Some(target.name.clone()),
+            ended: self.failovers_and_pins(),
+            ..TrafficEdits::default()
+        };
+        if self.service.spec.is_exclusive() {
+            self.check_no_duration("a switchover")?;
+            edits.switchover = edits.target.clone().filter(|it| self.service.needs_switchover(it));
+            return Ok(edits);
+        }
+        edits.skips_delays = !self.is_serving(target);
+        let is_same = |stored: &Override| stored.target == edits.target;
+        if let Some(kept) = edits.ended.iter().position(|it| is_same(it) && self.lasts_as_asked(it))
+        {
+            edits.ended.remove(kept);
+            return Ok(edits);
+        }
+        let mut left = [usual].into_iter().chain(self.serving()).chain(self.pools.iter().copied());
+        if let Some(left) = left.find(|pool| pool.name != target.name) {
+            edits.created = Some(self.new_drain(Scope::Pool(left.name.clone()), &edits));
+        }
+        Ok(edits)
+    }
+
+    /// Returns to the pool that a plan chose. Only from there does it undo the plan's placement.
+    fn failback(&self) -> Result<TrafficEdits, Rejection> {
+        let first = self.first_pool()?;
+        let usual = self.usual_pool().unwrap_or(first);
+        if self.is_serving(usual) && self.failovers_and_pins().is_empty() {
+            self.return_to(first, true)
+        } else {
+            self.return_to(usual, false)
+        }
+    }
+
+    fn return_to(&self, target: &Pool, ends_placement: bool) -> Result<TrafficEdits, Rejection> {
+        self.check_no_duration("a return to the preferred pool")?;
+        self.check_fit(target)?;
+        let is_home = self.service.automatic.active.as_ref() == Some(&target.name);
+        let mut holds = self.records.iter().filter(|it| it.applies(IntentEffect::HoldFailback));
+        if !is_home && let Some(hold) = holds.find(|it| it.selector.covers_pool(&target.name)) {
+            return Err(self.request.refused_by(hold));
+        }
+        let placed = self.service.guidance.placement.as_ref().filter(|_| ends_placement);
+        let run = placed.and_then(|placed| self.state.data.runs.get(&RunId(placed.run)));
+        if let Some(run) = run.filter(|run| run.is_open()) {
+            let why = format!("run {} of plan {} is still moving it", run.id, run.plan);
+            return Err(self.request.refused(why, format!("holdfast plan status {}", run.id)));
+        }
+        let has_returned =
+            is_home && self.is_serving(target) && !self.family_awaits_failback(target);
+        Ok(TrafficEdits {
+            target: Some(target.name.clone()),
+            is_failback: true,
+            ended: self.failovers_and_pins(),
+            ended_plan: placed.map(|placed| placed.plan.clone()),
+            created: None,
+            skips_delays: !has_returned && !self.service.spec.is_exclusive(),
+            switchover: self.service.needs_switchover(&target.name).then(|| target.name.clone()),
+        })
+    }
+
+    /// Returns `true` if one address family has failed over alone, and its return is held.
+    fn family_awaits_failback(&self, target: &Pool) -> bool {
+        let answer = &self.service.selection;
+        let held = self.service.blocked.as_ref().and_then(|it| answer.pool_move(&it.wanted));
+        held.is_some_and(|[_, destination]| destination == Some(&target.name))
+    }
+
+    /// A drain is never shortened, because another operator may rely on it.
+    fn drain(&self, scope: &Scope) -> Result<TrafficEdits, Rejection> {
+        let order = Order::Drain(scope.clone());
+        check_scope(&self.service.spec, &order)?;
+        let until = self.state.data.at + self.request.lasting.unwrap_or_default();
+        let mut present = self.overrides().filter(|it| it.order == order && !it.is_failover());
+        let mut edits = TrafficEdits::default();
+        if !present.any(|it| it.expires_at >= until || self.lasts_as_asked(it)) {
+            edits.created = Some(self.new_drain(scope.clone(), &edits));
+        }
+        Ok(edits)
+    }
+
+    /// Without a scope, a manual failover ends too.
+    fn undrain(&self, scope: Option<&Scope>) -> Result<TrafficEdits, Rejection> {
+        self.check_no_duration("an undrain")?;
+        let mut edits = TrafficEdits::default();
+        let Some(scope) = scope else {
+            edits
+                .ended
+                .extend(self.overrides().filter(|it| matches!(it.order, Order::Drain(_))).cloned());
+            return Ok(edits);
+        };
+        let wanted = self.endpoints_in(scope);
+        for stored in self.overrides().filter(|stored| !stored.is_failover()) {
+            let Order::Drain(drained) = &stored.order else { continue };
+            let covered = self.endpoints_in(drained);
+            if drained == scope || !covered.is_empty() && covered.is_subset(&wanted) {
+                edits.ended.push(stored.clone());
+            } else if !covered.is_disjoint(&wanted) {
+                let why = format!("override {} drains all of {drained}", stored.id);
+                return Err(self.request.refused(why, self.undrain_command(drained)));
+            }
+        }
+        if edits.is_empty() {
+            check_scope(&self.service.spec, &Order::Drain(scope.clone()))?;
+        }
+        Ok(edits)
+    }
+
+    /// Returns the pool with the best priority. Errors: the service does not fail over by command.
+    fn first_pool(&self) -> Result<&'a Pool, Rejection> {
+        let spec = &self.service.spec;
+        let id = &spec.id;
+        if spec.policy != Policy::Failover {
+            return Err(self.request.refused(
+                format!("its policy, {}, has no active pool", spec.policy.label()),
+                format!("holdfast drain {id} POOL, or holdfast undrain {id} POOL"),
+            ));
+        }
+        if spec.follows_primary() {
+            return Err(self.request.refused(
+                "DNS follows the primary that the database itself chooses",
+                "switch over with the database's own tools, such as patronictl switchover".into(),
+            ));
+        }
+        let missing =
+            || self.request.refused("it has no endpoints", format!("holdfast edit service {id}"));
+        self.pools.first().copied().ok_or_else(missing)
+    }
+
+    /// Returns the pool that serves if all are healthy, and only a plan steers the service.
+    fn usual_pool(&self) -> Option<&'a Pool> {
+        self.pools.iter().copied().min_by_key(|pool| {
+            (self.plan_does(IntentEffect::Avoid, pool), !self.plan_does(IntentEffect::Prefer, pool))
+        })
+    }
+
+    fn plan_does(&self, effect: IntentEffect, pool: &Pool) -> bool {
+        let mut planned = self.records.iter().filter(|it| it.precedence() == Precedence::Plan);
+        planned.any(|record| record.effect == effect && record.selector.covers_pool(&pool.name))
+    }
+
+    /// Returns the pool to which the service has failed over already, or else the next healthy one.
+    fn default_target(&self, usual: &Pool) -> Result<&'a Pool, Rejection> {
+        let id = self.request.service;
+        let is_fit = |pool: &&Pool| self.problem_of(pool).is_none();
+        let next_writer =
+            self.service.next_writer_pool().and_then(|it| self.service.pool_named(it));
+        let has_left = |pool: &&Pool| pool.name != usual.name || pool.name != self.pools[0].name;
+        if let Some(pool) = next_writer.or(self.serving()).filter(has_left).filter(is_fit) {
+            return Ok(pool);
+        }
+        let serving = self.service.selection.active.as_ref();
+        let mut others: Vec<&Pool> =
+            self.pools.iter().copied().filter(|it| !self.is_serving(it)).collect();
+        others.sort_by_key(|pool| {
+            let is_behind =
+                |it: &Endpoint| self.service.writer.iter().any(|writer| writer.is_behind(&it.name));
+            (
+                self.service.spec.forbids_move(serving, Some(&pool.name)),
+                pool.endpoints.iter().any(is_behind),
+            )
+        });
+        let is_drained = |pool: &Pool| {
+            pool.endpoints.iter().all(|it| avoidance(&self.records, &pool.name, &it.name).is_some())
+        };
+        match others.iter().copied().filter(is_fit).min_by_key(|pool| is_drained(pool)) {
+            Some(pool) if !is_drained(pool) => Ok(pool),
+            Some(Pool { name, .. }) => Err(self.request.refused(
+                format!("the only healthy alternative, pool {name}, is drained"),
+                format!("to use it anyway: holdfast failover {id} --to {name}"),
+            )),
+            None if others.is_empty() => Err(self
+                .request
+                .refused("it has no other pool", format!("holdfast edit service {id}"))),
+            None => {
+                let problems = others.iter().filter_map(|pool| self.problem_of(pool));
+                let problems: Vec<String> = problems.map(|problem| problem.why).collect();
+                Err(self.request.refused(problems.join("; "), self.request.explain()))
+            }
+        }
+    }
+
+    fn check_fit(&self, pool: &Pool) -> Result<(), Rejection> {
+        self.problem_of(pool).map_or(Ok(()), |it| Err(self.request.refused(it.why, it.next_step)))
+    }
+
+    /// Returns why a pool cannot take traffic, whatever failovers, plans and drills say.
+    fn problem_of(&self, pool: &Pool) -> Option<Problem> {
+        let mut usable = 0;
+        let mut drains = Vec::new();
+        let mut failures = Vec::new();
+        for Endpoint { name, .. } in &pool.endpoints {
+            let drain = avoidance(&self.records, &pool.name, name);
+            let drain = drain.filter(|record| record.precedence() > Precedence::Failover);
+            let observed = self.service.endpoints.get(name);
+            let is_down = observed.is_some_and(|it| it.verdict == Verdict::Down);
+            let is_ejected = observed.is_some_and(|it| it.ejected);
+            match (self.state.sure_verdict(self.service, pool, name), drain) {
+                (Verdict::Down, _) if !is_down => failures.push(format!("{name} is forced down")),
+                (Verdict::Down, _) => failures.push(format!("{name} is DOWN")),
+                (Verdict::Unknown, _) => failures.push(format!("the health of {name} is UNKNOWN")),
+                (Verdict::Up, _) if is_ejected => {
+                    failures.push(format!("{name} fails too many probes"))
+                }
+                (Verdict::Up, Some(drain)) => drains.push(drain),
+                (Verdict::Up, None) => usable += 1,
+            }
+        }
+        let Pool { name, min_up, .. } = pool;
+        let missing = usize::from(*min_up).checked_sub(usable).filter(|missing| *missing > 0)?;
+        if drains.len() >= missing {
+            let why = format!("pool {name} is drained by {}", drains[0].owner);
+            return Some(Problem { why, next_step: self.end_command(drains[0]) });
+        }
+        failures.truncate(MAX_NAMED);
+        let why = match failures.is_empty() {
+            true => format!("pool {name} has too few endpoints"),
+            false => format!("pool {name} is not healthy ({})", failures.join(", ")),
+        };
+        Some(Problem { why, next_step: self.request.explain() })
+    }
+
+    fn end_command(&self, drain: &Intent) -> String {
+        let stored = self.overrides().find(|it| drain.owner == IntentOwner::Override(it.id));
+        match stored.map(|stored| &stored.order) {
+            Some(Order::Drain(scope)) => self.undrain_command(scope),
+            _ => drain.owner.end_command(self.request.service),
+        }
+    }
+
+    fn undrain_command(&self, scope: &Scope) -> String {
+        let id = self.request.service;
+        match scope {
+            Scope::Endpoint(name) => format!("holdfast undrain {id} endpoint/{name}"),
+            Scope::Pool(name) => format!("holdfast undrain {id} pool/{name}"),
+        }
+    }
+
+    fn check_no_duration(&self, what: &str) -> Result<(), Rejection> {
+        match self.request.lasting {
+            Some(_) => {
+                Err(Rejection::InvalidOrder(format!("{what} does not expire; leave out --for")))
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns `true` if an override ends within a tenth of the requested duration, if there is one.
+    fn lasts_as_asked(&self, stored: &Override) -> bool {
+        let remaining = stored.expires_at.since(self.state.data.at);
+        self.request.lasting.is_none_or(|asked| remaining.abs_diff(asked) <= asked / 10)
+    }
+
+    fn new_drain(&self, scope: Scope, edits: &TrafficEdits) -> Override {
+        let now = self.state.data.at;
+        Override {
+            id: OverrideId(self.state.entry_number()),
+            service: self.request.service.clone(),
+            order: Order::Drain(scope),
+            actor: self.request.actor.into(),
+            reason: self.request.audit_reason(edits),
+            set_at: now,
+            expires_at: now + self.request.lasting.unwrap_or(DEFAULT_DURATION),
+            ticket: self.request.ticket.into(),
+            failover: edits.target.is_some(),
+            target: edits.target.clone(),
+        }
+    }
+
+    fn overrides(&self) -> impl Iterator<Item = &'a Override> {
+        self.state.orders_of(self.request.service)
+    }
+
+    fn failovers_and_pins(&self) -> Vec<Override> {
+        self.overrides()
+            .filter(|it| it.is_failover() || matches!(it.order, Order::Pin(_)))
+            .cloned()
+            .collect()
+    }
+
+    fn serving(&self) -> Option<&'a Pool> {
+        self.service.pool_named(self.service.selection.active.as_ref()?)
+    }
+
+    fn is_serving(&self, pool: &Pool) -> bool {
+        self.service.selection.active.as_ref() == Some(&pool.name)
+    }
+
+    fn endpoints_in(&self, scope: &Scope) -> BTreeSet<&'a EndpointName> {
+        let covered = self
+            .service
+            .spec
+            .endpoints()
+            .filter(|(pool, it)| scope.covers(&it.name, Some(&pool.name)));
+        covered.map(|(_, endpoint)| &endpoint.name).collect()
+    }
+}
