@@ -165,15 +165,15 @@ impl Intent {
     pub fn precedence(&self) -> Precedence {
         match (&self.owner, self.effect) {
             (IntentOwner::Failback, _) | (_, IntentEffect::Pin) => Precedence::Pin,
+            (_, IntentEffect::HoldAll | IntentEffect::HoldFailback | IntentEffect::Ttl(_)) => {
+                Precedence::Automatic
+            }
             (IntentOwner::Failover(_), _) => Precedence::Failover,
             (IntentOwner::Plan(_), _) => Precedence::Plan,
             (IntentOwner::Drill(_), _) => Precedence::Drill,
             (_, IntentEffect::Avoid) => Precedence::Drain,
             (_, IntentEffect::Prefer | IntentEffect::Share(_)) => Precedence::Destination,
             (_, IntentEffect::ForceUp | IntentEffect::ForceDown) => Precedence::Forced,
-            (_, IntentEffect::HoldAll | IntentEffect::HoldFailback | IntentEffect::Ttl(_)) => {
-                Precedence::Automatic
-            }
         }
     }
 

@@ -180,6 +180,8 @@ pub struct Guidance {
     pub last_move: Option<Box<LastMove>>,
     /// Home pool that an evacuation made the service leave, and that its end restores.
     pub evacuated_home: Option<PoolName>,
+    /// Open run that keeps the TTL at its minimum.
+    pub ttl_lowered_by: Option<u64>,
 }
 
 impl Empty for Guidance {
@@ -193,6 +195,7 @@ impl Empty for Guidance {
         intents: Vec::new(),
         last_move: None,
         evacuated_home: None,
+        ttl_lowered_by: None,
     };
 }
 

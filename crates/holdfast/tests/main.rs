@@ -10,6 +10,7 @@ mod guard;
 mod habits;
 mod import;
 mod labels;
+mod planned;
 mod quick_start;
 mod regions;
 mod released;

@@ -15,6 +15,7 @@ use holdfast_failover::intent::{
     Intent, IntentEffect, IntentObstacle, IntentOwner, IntentSelector, LastMove, Precedence,
 };
 use holdfast_failover::pauses::pauses_of;
+use holdfast_failover::ttl::short_ttl;
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_types::id::{PoolName, ResourceName, RunId};
 use holdfast_types::spec::Service;
@@ -28,6 +29,7 @@ impl State {
         for record in self.window_intents(&service.spec) {
             records.extend(service.split_by_admission(record));
         }
+        records.extend(self.ttl_intent(service));
         records.extend(self.drill_intent(service));
         let pauses = pauses_of((self.data.pause.as_ref(), &self.data.pauses), &service.spec);
         records.extend(pauses.map(|(part, pause)| Intent::from_pause(part, pause)));
@@ -70,6 +72,21 @@ impl State {
             records.push(drain);
         }
         records
+    }
+
+    /// Returns the record of a run's `lower_ttl` step.
+    fn ttl_intent(&self, service: &ServiceState) -> Option<Intent> {
+        let run = self.data.runs.get(&RunId(service.guidance.ttl_lowered_by?))?;
+        Some(Intent {
+            owner: IntentOwner::Plan(run.plan.clone()),
+            selector: IntentSelector::Service,
+            effect: IntentEffect::Ttl(short_ttl(&service.spec.dns, self.data.settings.ttl_floor)),
+            start: run.started_at,
+            expiry: None,
+            actor: run.by.name.clone(),
+            reason: run.reason.clone(),
+            obstacle: None,
+        })
     }
 
     /// A fault moves traffic only where a real failure would do so by itself.

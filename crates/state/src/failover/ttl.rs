@@ -47,6 +47,7 @@ fn facts_of<'a>(
     orders: impl Iterator<Item = &'a Override>,
 ) -> Facts {
     let mut facts = Facts::of(&service.spec.dns, floor);
+    facts.ordered = service.guidance.ttl_lowered_by.map(|_| facts.short);
     let mut order_ends: Option<Timestamp> = None;
     for order in orders {
         match order.order {

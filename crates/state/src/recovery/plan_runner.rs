@@ -18,6 +18,7 @@ mod dry;
 mod evacuation;
 mod gates;
 mod history;
+mod lower_ttl;
 mod moves;
 mod premises;
 mod start;
@@ -160,6 +161,7 @@ impl State {
         }
         (run.state, run.ended_at, run.heading, run.paused) = (state, Some(at), None, false);
         tell(work, run, Event::RunEnded(run.summary()));
+        self.restore_ttls(run);
         for id in run.targets.keys().filter(|id| self.data.authorizations.contains_key(*id)) {
             // Its writer may be half moved, which is an alert.
             self.unchecked.add_service(id);
@@ -257,6 +259,9 @@ impl State {
             let turn = TaskContext { run: &mut *run, place, wave, undo, step, task, result };
             !self.work_task(work, turn)
         });
+        if step.r#type == StepType::LowerTtl && self.is_urgent(run) {
+            tasks.clear();
+        }
         let is_late = deadline <= self.data.at
             && !(run.paused && step.r#type == StepType::Ramp)
             && !self.awaits_former_writer(step, &tasks);

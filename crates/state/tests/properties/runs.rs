@@ -42,6 +42,7 @@ fn step((place, &(kind, failure, with_previous)): (usize, &(u8, u8, bool))) -> V
         8 => json!({ "type": "approval" }),
         9 => json!({ "type": "notify", "message": "look" }),
         10 => json!({ "type": "wait_ttl" }),
+        11 => json!({ "type": "lower_ttl" }),
         _ => json!({ "type": "plan", "plan": "p0" }),
     };
     step["name"] = json!(format!("s{place}"));
@@ -105,7 +106,7 @@ fn answer(data: &Snapshot, number: Option<i64>) -> Option<Command> {
 
 fn planned() -> impl Strategy<Value = Planned> {
     use RunChange::{Abort, Approve, Override, Pause, Resume, Rollback};
-    let steps = vec((0u8..12, 0u8..3, prop::bool::weighted(0.2)), 1..6);
+    let steps = vec((0u8..13, 0u8..3, prop::bool::weighted(0.2)), 1..6);
     let change = select(vec![Approve, Override, Pause, Resume, Abort, Rollback]);
     prop_oneof![
         3 => (0u8..2, 0u8..3, steps)

@@ -375,7 +375,7 @@ const SHAPES: &[Shape] = shapes! {
     GroupState { told next }
     GrpcCheck { port service tls }
     Guidance { placement fault window_drains withheld_by shifted_at probe_fault @18 intents @19 last_move @19
-        evacuated_home @19 }
+        evacuated_home @19 ttl_lowered_by @19 }
     GuidanceChange [ Placed { plan run layout } Unplaced { plan back reason } FaultInjected
         FaultWithdrawn { drill reason } MoveApproved { pool reason } RuleOverridden { rule problem }
         DrainWithheld { rule problem } SwitchoverRequested @18 { pool force reason }
@@ -664,7 +664,8 @@ const SHAPES: &[Shape] = shapes! {
     StepRecord { wave step undo state began_at ended_at deadline note child tasks spared }
     StepState [ Running Waiting Blocked Done Skipped Overridden Failed Cancelled ]
     StepTask { service call stage until retry_at problem failed rule }
-    StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan ]
+    StepType [ check lag capacity drain hook switch ramp bake release wait wait_ttl verify notify approval plan
+        lower_ttl @19 ]
     StoredApiToken { token digest }
     StoredReply { index result request @18 }
     StreamCursor { name sent problem rewinds @18 }

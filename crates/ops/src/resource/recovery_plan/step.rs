@@ -61,6 +61,8 @@ pub enum StepType {
     Approval,
     /// Runs another plan.
     Plan,
+    /// Lowers the TTL until the run ends, and waits until the old TTL has expired.
+    LowerTtl,
 }
 
 impl StepType {
@@ -82,6 +84,7 @@ impl StepType {
             Self::Notify => "notify",
             Self::Approval => "approval",
             Self::Plan => "plan",
+            Self::LowerTtl => "lower_ttl",
         }
     }
 
@@ -114,7 +117,7 @@ impl StepType {
             Self::Approval => (&[], &["message", "by_other", "once"]),
             Self::Plan => (&["plan"], &[]),
             Self::Drain => (&[], &["hook", "duration"]),
-            Self::Release | Self::WaitTtl | Self::Verify => (&[], &[]),
+            Self::Release | Self::LowerTtl | Self::WaitTtl | Self::Verify => (&[], &[]),
         }
     }
 }
@@ -165,8 +168,8 @@ pub struct PlanStep {
     /// The services that it applies to, such as a canary name. Value: list of names of services. Default: all.
     #[serde(default, deserialize_with = "takers")]
     pub services: Vec<ServiceId>,
-    /// When it fails. Value: duration, at most 7d. Default: its own length and 10m; 2d for hook, approval, wait_ttl and
-    /// plan.
+    /// When it fails. Value: duration, at most 7d. Default: its own length and 10m; 2d for hook, approval, lower_ttl,
+    /// wait_ttl and plan.
     #[serde(default)]
     pub timeout: Option<Period>,
     /// What the run does when it fails; `ask` waits for a person. Default: rollback for ramp and bake, else stop.
@@ -299,7 +302,8 @@ impl PlanStep {
     /// Returns the time after which the step fails.
     pub fn timeout(&self) -> Duration {
         use StepType as T;
-        let is_slow = matches!(self.r#type, T::Hook | T::Approval | T::WaitTtl | T::Plan);
+        let is_slow =
+            matches!(self.r#type, T::Hook | T::Approval | T::LowerTtl | T::WaitTtl | T::Plan);
         let patience = if is_slow { LONG_PATIENCE } else { PATIENCE };
         self.timeout.map_or(self.length().saturating_add(patience), |timeout| timeout.0)
     }

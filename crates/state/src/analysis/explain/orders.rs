@@ -46,6 +46,10 @@ pub(super) fn reasons(view: &View, id: &ServiceId, now: Timestamp) -> Vec<Reason
         let reason = Reason::new("override", order.order.label(), text);
         reasons.push(reason.fact("override", order.id).fact("expires_at", order.expires_at));
     }
+    if let Some(run) = view.services.get(id).and_then(|status| status.guidance.ttl_lowered_by) {
+        let text = format!("override by run {run}: lower_ttl, until the run ends");
+        reasons.push(Reason::new("override", "lower_ttl", text).fact("run", run));
+    }
     reasons
 }
 

@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::recovery_time::{GroupTimes, predict};
-use holdfast_failover::ttl::calm_ttl;
+use holdfast_failover::ttl::{calm_ttl, short_ttl};
 use holdfast_failover::writer_lease::over_after;
 use holdfast_ops::resource::{PlanStep, RecoveryPlan, StepType, Trigger};
 use holdfast_types::id::ResourceName;
@@ -63,10 +63,18 @@ pub(super) fn judge_times(
             false => check.find(PlanConcern::RecoveryTime, problem, faster),
         }
     }
-    for step in plan.steps.iter().filter(|step| step.r#type == StepType::WaitTtl) {
-        let takers = moves.iter().filter(|one| one.takes(step)).map(|one| &one.service.spec);
-        for service in takers.filter(|service| !service.is_exclusive()) {
-            let (id, ttl) = (&service.id, calm_ttl(&service.dns, data.settings.ttl_floor));
+    for (place, step) in plan.steps.iter().enumerate() {
+        if !matches!(step.r#type, StepType::LowerTtl | StepType::WaitTtl) {
+            continue;
+        }
+        for one in moves.iter().filter(|one| one.takes(step) && !one.service.spec.is_exclusive()) {
+            let Service { id, dns, .. } = &*one.service.spec;
+            let lowers =
+                |earlier: &PlanStep| earlier.r#type == StepType::LowerTtl && one.takes(earlier);
+            let ttl = match !dns.external && plan.steps[..place].iter().any(lowers) {
+                true => short_ttl(dns, data.settings.ttl_floor),
+                false => calm_ttl(dns, data.settings.ttl_floor),
+            };
             if ttl >= step.timeout() {
                 let (step, ttl) = (step.name(), spelled(ttl));
                 let problem = format!("step {step} times out before the ttl of {id}, {ttl}");

@@ -178,12 +178,18 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
         }
         StepType::Bake => format!("watch pool {to} for {hold}{asking}"),
         StepType::Release => "unpin, so that health status decides again".into(),
-        StepType::WaitTtl if service.spec.is_exclusive() => {
+        StepType::LowerTtl | StepType::WaitTtl if service.spec.is_exclusive() => {
             "continue, because its answer is not cached".into()
         }
         StepType::WaitTtl => format!("wait for the TTL of {}", Period(service.ttl.served)),
-        StepType::Verify if service.spec.dns.external => {
+        StepType::LowerTtl | StepType::Verify if service.spec.dns.external => {
             "continue, because Holdfast's DNS does not answer an external service".into()
+        }
+        StepType::LowerTtl if target.ungraceful => {
+            "lower the TTL without waiting, because the source is unreachable".into()
+        }
+        StepType::LowerTtl => {
+            format!("lower the TTL, and wait for the old one of {}", Period(service.ttl.served))
         }
         StepType::Verify => {
             format!("query name servers and resolvers for {}", service.spec.dns.name)

@@ -155,6 +155,7 @@ impl State {
             StepType::Bake => self.watch_target(work, turn),
             StepType::Release => self.release_placement(work, turn),
             StepType::Wait => done_if(*turn.task.until.get_or_insert(at + turn.step.hold()) <= at),
+            StepType::LowerTtl => self.lower_ttl(turn),
             StepType::WaitTtl => {
                 let until = self.service_of(turn).map_or(at, cached_until);
                 done_if(*turn.task.until.get_or_insert(until) <= at)

@@ -3,6 +3,7 @@
 mod boundaries;
 mod failover_events;
 mod late_services;
+mod lower_ttl;
 mod moves;
 mod overrides;
 mod people;

@@ -47,6 +47,7 @@ message!(Guidance => internal::Guidance {
     intents: Vec<Nested>,
     last_move: Option<Box<Nested>>,
     evacuated_home: Option<Text>,
+    ttl_lowered_by,
 });
 
 impl Convert for GuidanceChange {

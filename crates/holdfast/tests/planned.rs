@@ -1,0 +1,64 @@
+//! Safeguards for planned changes, against one agent on loopback.
+
+use crate::regions::{ends, until};
+use crate::sandbox::{Agent, Sandbox};
+
+const MANIFESTS: &str = r#"
+apiVersion: holdfast/v1
+kind: Zone
+metadata: { name: c.test }
+spec: { name_servers: [{ name: ns.elsewhere.test }] }
+---
+apiVersion: holdfast/v1
+kind: Service
+metadata: { name: shop }
+spec:
+  dns: { name: shop.c.test, ttl: 5m }
+  pools:
+    - { name: eu, region: eu, endpoints: [{ name: eu-1, address: "127.0.1.1:80" }] }
+    - { name: us, region: us, endpoints: [{ name: us-1, address: "127.0.2.1:80" }] }
+  checks: [{ name: beat, type: heartbeat, ttl: 1h }]
+---
+apiVersion: holdfast/v1
+kind: Plan
+metadata: { name: away }
+spec: { services: [shop], from: eu, steps: [{ type: lower_ttl }, { type: switch }] }
+"#;
+
+const EU: &str = "127.0.1.1";
+const US: &str = "127.0.2.1";
+
+fn apply(sandbox: &Sandbox, text: &str) {
+    std::fs::write(sandbox.dir.path().join("planned.yaml"), text).expect("writable");
+    ends(sandbox, "apply -f planned.yaml", 0);
+}
+
+/// Starts an agent with `shop`, both of whose endpoints are up.
+fn start(sandbox: &Sandbox) -> Agent {
+    let agent = sandbox.start();
+    apply(sandbox, MANIFESTS);
+    for (name, address) in [("eu-1", EU), ("us-1", US)] {
+        ends(sandbox, &format!("endpoint heartbeat shop {name} beat --once"), 0);
+        until(sandbox, "endpoint list shop -o csv", &format!("{address}:80,UP"));
+    }
+    agent
+}
+
+#[track_caller]
+fn prints(sandbox: &Sandbox, line: &str, code: i32, expected: &str) {
+    let text = ends(sandbox, line, code);
+    assert!(text.contains(expected), "{line} does not print {expected:?}:\n{text}");
+}
+
+#[test]
+fn a_plan_lowers_the_ttl_until_its_run_ends() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    prints(sandbox, "plan run away --dry-run", 0, "lower the TTL, and wait for the old one of 5m");
+    ends(sandbox, "plan run away --reason move", 0);
+    until(sandbox, "explain shop", "instead of 5m");
+    prints(sandbox, "explain shop", 0, "run 1");
+    prints(sandbox, "dns answer shop.c.test", 0, EU);
+    ends(sandbox, "plan abort 1 --reason later", 0);
+    until(sandbox, "dns answer shop.c.test", "300");
+}
