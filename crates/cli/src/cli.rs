@@ -118,7 +118,7 @@ pub(crate) enum Command {
     /// Silence alerts for a limited time.
     #[command(subcommand)]
     Silence(silence::Args),
-    /// Schedule maintenance windows that mute alerts, hold failbacks or drain traffic.
+    /// Schedule maintenance windows that mute alerts, pause failover or drain traffic.
     #[command(subcommand)]
     Maintenance(maintenance::Args),
     /// Schedule change freezes for services and zones.

@@ -62,3 +62,15 @@ fn a_plan_lowers_the_ttl_until_its_run_ends() {
     ends(sandbox, "plan abort 1 --reason later", 0);
     until(sandbox, "dns answer shop.c.test", "300");
 }
+
+#[test]
+fn a_window_pauses_automation_but_not_operators() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    ends(sandbox, "maintenance add racks --match region=eu --effect pause --for 1h --reason r", 0);
+    prints(sandbox, "explain shop", 0, "racks pauses automatic failover");
+    ends(sandbox, "override set shop --pin us --for 1h --reason r", 0);
+    until(sandbox, "dns answer shop.c.test", US);
+    ends(sandbox, "maintenance end racks", 0);
+    assert!(!ends(sandbox, "explain shop", 0).contains("pauses automatic failover"));
+}

@@ -224,6 +224,11 @@ impl View {
 
     /// Returns the command that lifts a brake of a service, with the word `SERVICE` for its id.
     pub fn lifts(&self, id: &ServiceId, brake: BlockReason) -> String {
+        if brake == BlockReason::Paused
+            && let Some((window, _)) = self.pausing_window(id)
+        {
+            return alloc::format!("holdfast maintenance end {window}");
+        }
         match self.pause_of(id) {
             Some((Some(part), _)) if brake == BlockReason::Paused => {
                 alloc::format!("holdfast resume {} --reason …", part.arguments())
@@ -260,7 +265,7 @@ impl View {
             verdicts: status.endpoints.iter().map(|one| (&one.endpoint, one.verdict)).collect(),
             orders: orders.map(|order| &order.order).collect(),
             rules: book.covering(&status.spec, &self.resources, &self.owners),
-            paused_until: self.pause_of(id).map(|(_, pause)| pause.expires_at),
+            paused_until: self.paused_until(id),
             at: self.answers.at,
         })
     }

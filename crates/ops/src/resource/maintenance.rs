@@ -29,12 +29,14 @@ pub enum Effect {
     ExcludeFromObjectives,
     /// Covered endpoints get no new clients, as with the `drain` override.
     Drain,
+    /// Services with a covered endpoint neither fail over nor fail back automatically.
+    Pause,
 }
 
 impl Effect {
     /// All effects.
-    pub const ALL: [Self; 4] =
-        [Self::Mute, Self::HoldFailback, Self::ExcludeFromObjectives, Self::Drain];
+    pub const ALL: [Self; 5] =
+        [Self::Mute, Self::HoldFailback, Self::ExcludeFromObjectives, Self::Drain, Self::Pause];
 
     /// Name of the effect in manifests.
     pub fn label(self) -> &'static str {
@@ -43,7 +45,13 @@ impl Effect {
             Self::HoldFailback => "hold_failback",
             Self::ExcludeFromObjectives => "exclude_from_objectives",
             Self::Drain => "drain",
+            Self::Pause => "pause",
         }
+    }
+
+    /// Returns `true` if the effect can change or hold the answer of a service.
+    pub fn steers(self) -> bool {
+        matches!(self, Self::Drain | Self::HoldFailback | Self::Pause)
     }
 }
 
@@ -98,7 +106,8 @@ impl Plain for Maintenance {
     fn validate(&self) -> Result<(), SpecError> {
         let covers = self.covers()?;
         if self.effects.is_empty() && !covers.is_empty() {
-            let known = Effect::ALL.map(Effect::label).join(", ");
+            // The message is hashed, so later effects are added only when it is displayed.
+            let known = "mute, hold_failback, exclude_from_objectives, drain";
             let problem = alloc::format!("name what the window does; there are {known}");
             return Err(spec_error("effects", problem));
         }

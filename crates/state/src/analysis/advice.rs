@@ -373,6 +373,11 @@ fn unfenced<'a>(view: &'a View, id: &ServiceId) -> Option<&'a str> {
 /// Returns the reason for which a service does not move, with the person who can change it.
 fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
     let blocked = view.services.get(id)?.blocked.as_ref()?;
+    if blocked.reason == BlockReason::Paused
+        && let Some((window, until)) = view.pausing_window(id)
+    {
+        return Some(format!("maintenance window {window} pauses it until {until}"));
+    }
     Some(match (blocked.reason, view.pause_of(id)) {
         (BlockReason::Paused, Some((part, pause))) => {
             let what = part.map_or_else(|| "automatic failover".into(), ToString::to_string);

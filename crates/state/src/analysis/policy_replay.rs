@@ -360,8 +360,7 @@ fn uses_budget(event: &Event, settings: &Settings) -> bool {
 
 /// Returns `true` if the resource is a window that changes answers.
 fn steers(spec: &ResourceSpec) -> bool {
-    let steers = |effect: &Effect| matches!(effect, Effect::Drain | Effect::HoldFailback);
-    matches!(spec, ResourceSpec::Maintenance(window) if window.effects.iter().any(steers))
+    matches!(spec, ResourceSpec::Maintenance(window) if window.effects.iter().copied().any(Effect::steers))
 }
 
 fn named<T: Ord + Clone>(names: &mut BTreeSet<T>, name: &T) {

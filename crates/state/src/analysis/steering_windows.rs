@@ -5,13 +5,14 @@ use alloc::vec::Vec;
 
 use holdfast_ops::alert::{Matchers, labels_of_endpoint};
 use holdfast_ops::resource::{Effect, Maintenance, ResourceSpec};
-use holdfast_types::id::ResourceName;
+use holdfast_types::id::{ResourceName, ServiceId};
 use holdfast_types::spec::Service;
+use holdfast_types::time::Timestamp;
 
 use crate::resources::window_schedule::under_way;
 use crate::view::View;
 
-/// Maintenance windows under way that drain endpoints, or hold returns back.
+/// Maintenance windows under way that drain endpoints, hold failbacks or pause services.
 #[derive(Debug, Clone)]
 pub struct SteeringWindows<'a> {
     view: &'a View,
@@ -47,7 +48,32 @@ impl<'a> SteeringWindows<'a> {
     }
 }
 
+impl View {
+    /// Returns the maintenance window that pauses a service for longest, with its end.
+    pub fn pausing_window(&self, id: &ServiceId) -> Option<(&ResourceName, Timestamp)> {
+        let service = &self.services.get(id)?.spec;
+        let pausing = self.plans.iter().filter_map(|(key, plan)| {
+            let span = under_way(&plan.spans, self.answers.at)?;
+            let covers = match &self.resources.get(key)?.spec {
+                ResourceSpec::Maintenance(window) if window.effects.contains(&Effect::Pause) => {
+                    window.covers().ok()?
+                }
+                _ => return None,
+            };
+            let owner = self.owners.get(&format!("service/{id}"));
+            let mut labels = service.endpoints().map(|one| labels_of_endpoint(service, owner, one));
+            labels.any(|labels| covers.matches(&labels)).then_some((&key.name, span.until))
+        });
+        pausing.max_by_key(|(_, until)| *until)
+    }
+
+    /// Returns the time until which pauses and maintenance windows hold a service's answer.
+    pub fn paused_until(&self, id: &ServiceId) -> Option<Timestamp> {
+        let by_operator = self.pause_of(id).map(|(_, pause)| pause.expires_at);
+        by_operator.max(self.pausing_window(id).map(|(_, until)| until))
+    }
+}
+
 fn steers(window: &Maintenance) -> bool {
-    let mut effects = window.effects.iter();
-    effects.any(|effect| matches!(effect, Effect::Drain | Effect::HoldFailback))
+    window.effects.iter().any(|effect| effect.steers())
 }

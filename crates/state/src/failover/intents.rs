@@ -139,6 +139,9 @@ impl State {
                     drain.with_effect(IntentEffect::HoldFailback, IntentSelector::Pools(pools)),
                 );
             }
+            if window.pauses {
+                records.push(drain.with_effect(IntentEffect::HoldAll, IntentSelector::Service));
+            }
             if window.drains {
                 records.push(drain);
             }

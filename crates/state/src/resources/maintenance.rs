@@ -69,6 +69,15 @@ impl State {
         covered
     }
 
+    /// Returns the time until which the present windows pause a service.
+    pub(crate) fn window_pause_end(&self, service: &Service) -> Option<Timestamp> {
+        let pausing = self.index.windows.steering_at(self.data.at).filter(|(_, window, _)| {
+            window.pauses
+                && self.endpoints_of(service).any(|(.., labels)| window.covers.matches(&labels))
+        });
+        pausing.map(|(.., span)| span.until).max()
+    }
+
     /// Returns the endpoints of a service that a present window drains or mutes.
     pub(crate) fn in_maintenance(&self, service: &Service) -> BTreeSet<EndpointName> {
         let windows = self.index.windows.downtimes.iter().filter(|(name, _)| self.is_on(name));

@@ -292,7 +292,7 @@ const SHAPES: &[Shape] = shapes! {
     DrilledService { left moved }
     Drills { runs passed standings due starter @18 }
     Ds { tag algorithm digest_type digest }
-    Effect [ mute hold_failback exclude_from_objectives drain ]
+    Effect [ mute hold_failback exclude_from_objectives drain pause @19 ]
     Elevations { requests lockdown }
     EndedCall { id owner hook action service epoch opened_at attempts agent result }
     Ending [ Converged Superseded NotWithin ]

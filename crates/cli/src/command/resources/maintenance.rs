@@ -48,7 +48,7 @@ pub(crate) struct AddArgs {
     /// Matcher for what the window covers, such as service=shop; repeatable.
     #[arg(long = "match", value_name = "MATCHER", value_parser = time_windows::matcher)]
     matchers: Vec<String>,
-    /// Effect: mute, hold_failback, exclude_from_objectives or drain; repeatable.
+    /// Effect: mute, hold_failback, exclude_from_objectives, drain or pause; repeatable.
     #[arg(long = "effect", value_name = "EFFECT")]
     effects: Vec<Effect>,
     #[command(flatten)]

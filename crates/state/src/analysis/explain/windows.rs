@@ -12,7 +12,7 @@ use super::{Reason, remaining};
 use crate::resources::window_schedule::under_way;
 use crate::view::View;
 
-/// Explains each window under way that drains endpoints of the service, or holds returns back.
+/// Explains each window under way that changes or holds the answer of the service.
 pub(super) fn reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
     let planned = view.plans.iter().filter_map(|(key, plan)| {
         let span = under_way(&plan.spans, now)?;
@@ -30,6 +30,8 @@ fn reason(view: &View, status: &ServiceStatus, key: &ResourceKey, left: &str) ->
     let names: Vec<&str> = covered.map(|(_, endpoint)| endpoint.name.as_str()).collect();
     let does = |effect: Effect| window.effects.contains(&effect);
     let what = match (does(Effect::Drain), does(Effect::HoldFailback)) {
+        (true, _) if does(Effect::Pause) => "pauses automatic failover, and drains",
+        (false, _) if does(Effect::Pause) => "pauses automatic failover for work on",
         (true, true) => "drains, and blocks failback to,",
         (true, false) => "drains",
         (false, true) => "blocks failback to",

@@ -58,14 +58,11 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Returns the time until which pauses hold a service's answer.
+    /// Returns the time until which pauses and maintenance windows hold a service's answer.
     pub(crate) fn paused_until(&self, id: &ServiceId) -> Option<Timestamp> {
-        if self.data.pause.is_none() && self.data.pauses.is_empty() {
-            return None;
-        }
         let service = &self.data.services.get(id)?.spec;
         let pauses = pauses_of((self.data.pause.as_ref(), &self.data.pauses), service);
-        pauses.map(|(_, pause)| pause.expires_at).max()
+        pauses.map(|(_, pause)| pause.expires_at).chain(self.window_pause_end(service)).max()
     }
 
     /// Checks that the part exists and that there is room for its pause.

@@ -12,13 +12,15 @@ mod regions;
 mod silence;
 mod steps;
 mod switchovers;
+mod windows;
 mod writers;
 
 use alloc::string::ToString;
 use core::net::{IpAddr, Ipv4Addr};
 
 use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_ops::resource::{HookNumber, Resource, ResourceKind, ResourceSpec};
+use holdfast_ops::alert::Span;
+use holdfast_ops::resource::{HookNumber, Resource, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_types::id::{AgentId, BootId, GroupId, ServiceId};
 use holdfast_types::spec::fixtures::{service, zone};
 use holdfast_types::spec::{Address, Endpoint, Pool, Service};
@@ -30,6 +32,7 @@ use crate::analysis::invariant::{Checker, Witness};
 use crate::log::command::{Actor, ActorKind, Command, Entry, Rejection, Reply};
 use crate::recovery::hook_call::{Call, CallStatus};
 use crate::recovery::run::{RunChange, RunOf, RunRequest};
+use crate::resources::window_schedule::Plan;
 
 const SECOND: Duration = Duration::from_secs(1);
 const MINUTE: Duration = Duration::from_secs(60);
@@ -190,6 +193,19 @@ impl Site {
 
     fn plan(&mut self, name: &str, spec: Value) {
         self.declare(ResourceKind::Plan, name, spec).expect("possible");
+    }
+
+    /// Declares the window or freeze `work`, which begins now and lasts an hour.
+    fn schedule(&mut self, kind: ResourceKind, mut spec: Value) {
+        spec["reason"] = json!("a test");
+        spec["start"] = json!("2026-01-01T00:00 UTC");
+        spec["duration"] = json!("1h");
+        self.declare(kind, "work", spec).expect("possible");
+        let until = self.now + 60 * MINUTE;
+        let spans = [Span { from: self.now, until }].into();
+        let plan = Plan { declared: self.state.index(), rules: "2026c".into(), until, spans };
+        let key = ResourceKey { kind, name: named("work") };
+        self.must(Command::RecordPlan { term: 1, key, plan });
     }
 
     fn start(&mut self, of: RunOf) -> Result<Reply, Rejection> {

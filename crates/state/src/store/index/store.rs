@@ -245,7 +245,8 @@ impl State {
     /// Returns a copy for reading, whose index has only the orders and the safety rules.
     pub(crate) fn with_orders_and_rules(&self) -> Self {
         let (orders, rules) = (self.index.orders.clone(), self.index.rules.clone());
-        let index = Guarded(Index { orders, rules, ..Index::default() });
+        let windows = self.index.windows.only_steering();
+        let index = Guarded(Index { orders, rules, windows, ..Index::default() });
         Self { data: self.data.clone(), index, ..Self::new(self.data.group) }
     }
 

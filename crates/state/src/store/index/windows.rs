@@ -25,13 +25,15 @@ pub(crate) struct WindowIndex {
     turns: BTreeSet<(Timestamp, ResourceName)>,
 }
 
-/// A window that drains endpoints, or holds returns to their pools back.
+/// A window that drains endpoints, holds failbacks to their pools, or pauses their services.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SteeringWindow {
     /// Matchers of the covered endpoints.
     pub(crate) covers: Matchers,
     /// Covered endpoints are drained.
     pub(crate) drains: bool,
+    /// Services with a covered endpoint are paused.
+    pub(crate) pauses: bool,
     /// Clients do not return to the pools of covered endpoints.
     pub(crate) holds_failback: bool,
 }
@@ -49,6 +51,15 @@ impl WindowIndex {
     ) -> impl Iterator<Item = (&ResourceName, &SteeringWindow, Span)> {
         let planned = move |name: &ResourceName| under_way(self.calendars.get(name)?, at);
         self.steering.iter().filter_map(move |(name, window)| Some((name, window, planned(name)?)))
+    }
+
+    /// Returns a copy that knows only the windows that change answers.
+    pub(super) fn only_steering(&self) -> Self {
+        Self {
+            calendars: self.calendars.clone(),
+            steering: self.steering.clone(),
+            ..Self::default()
+        }
     }
 
     /// Returns the next time at which a window begins or ends.
@@ -77,10 +88,14 @@ impl WindowIndex {
             None => self.downtimes.remove(&key.name),
         };
         self.steering.remove(&key.name);
-        let (drains, holds_failback) = (has(Effect::Drain), has(Effect::HoldFailback));
-        if let Some(covers) = covers.filter(|_| drains || holds_failback) {
-            self.steering
-                .insert(key.name.clone(), SteeringWindow { covers, drains, holds_failback });
+        if let Some(covers) = covers.filter(|_| effects.iter().any(|effect| effect.steers())) {
+            let window = SteeringWindow {
+                covers,
+                drains: has(Effect::Drain),
+                pauses: has(Effect::Pause),
+                holds_failback: has(Effect::HoldFailback),
+            };
+            self.steering.insert(key.name.clone(), window);
         }
     }
 
