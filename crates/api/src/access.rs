@@ -184,6 +184,7 @@ const NEEDS: [(&str, Need); 140] = {
         ("ResourceService/ListRevisions", Filtered),
         ("ResourceService/ListPendingChanges", Filtered),
         ("ResourceService/SettleChange", Change(Read, "change", &[2])),
+        ("ResourceService/SetSwitches", Change(Order, "switch", &[2])),
         ("ResourceService/ListOwned", Filtered),
         ("RestoreService/StageRestore", On(Administer, "cluster/restore")),
         ("RestoreService/CommitRestore", On(Administer, "cluster/restore")),

@@ -28,7 +28,7 @@ use crate::monitoring::{receiver_loops, slos, status_pages};
 use crate::server::caller::Call;
 use crate::server::context::{Context, at, closing};
 use crate::server::refusal::Refusal;
-use crate::server::services::page_size;
+use crate::server::services::{named, page_size};
 
 /// ResourceService.
 #[derive(Debug)]
@@ -45,6 +45,12 @@ fn declared(proto: Option<pb::Resource>) -> Result<Resource, Refusal> {
 fn key_of(proto: Option<pb::ResourceKey>) -> Result<ResourceKey, Refusal> {
     let proto = proto.ok_or_else(|| Refusal::field("key", "it is missing"))?;
     ResourceKey::from_proto(proto).map_err(inside("key"))
+}
+
+fn switch_command(body: &pb::SetSwitchesRequest) -> Result<Command, Refusal> {
+    let on = body.on.iter().map(|name| named("on", name)).collect::<Result<_, _>>()?;
+    let off = body.off.iter().map(|name| named("off", name)).collect::<Result<_, _>>()?;
+    Ok(Command::SetSwitches { on, off, reason: body.reason.clone() })
 }
 
 /// The kind that is asked for; all where none is named.
@@ -324,6 +330,16 @@ impl ResourceService for Declarations {
             .0
             .with_drift(index, pb::DeleteResourceResponse { index }, call.is_outside_sets())
             .await)
+    }
+
+    async fn set_switches(
+        &self,
+        request: Request<pb::SetSwitchesRequest>,
+    ) -> Result<Response<pb::SetSwitchesResponse>, Status> {
+        let call = self.0.call(request)?;
+        let command = switch_command(&call.body);
+        let index = self.0.change(&call, &call.body.request_id, command).await?.index;
+        Ok(self.0.with_drift(index, pb::SetSwitchesResponse { index }, true).await)
     }
 
     type WatchResourcesStream = BoxStream<'static, Result<pb::WatchResourcesResponse, Status>>;

@@ -351,6 +351,7 @@ mod tests {
         "service approve shop --to us --reason checked --override-rule master",
         "service unplace shop --reason rebuilt",
         "switch off failovers --reason migration",
+        "switch set blue=on green=off --reason release",
         "alert list --all --label service=shop --label severity=critical",
         "alert show ServiceDown/eu/shop",
         "alert ack ServiceDown/eu/shop --comment mine",

@@ -64,6 +64,7 @@ macro_rules! answer_access {
             delete_resource: DeleteResourceRequest => DeleteResourceResponse,
             list_pending_changes: ListPendingChangesRequest => ListPendingChangesResponse,
             settle_change: SettleChangeRequest => SettleChangeResponse,
+            set_switches: SetSwitchesRequest => SetSwitchesResponse,
             list_owned: ListOwnedRequest => ListOwnedResponse,
             {
                 type WatchResourcesStream =

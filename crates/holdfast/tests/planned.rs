@@ -74,3 +74,19 @@ fn a_window_pauses_automation_but_not_operators() {
     ends(sandbox, "maintenance end racks", 0);
     assert!(!ends(sandbox, "explain shop", 0).contains("pauses automatic failover"));
 }
+
+#[test]
+fn switches_change_together_or_not_at_all() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = sandbox.start();
+    for (name, enabled) in [("a", false), ("b", true)] {
+        let body = format!("metadata: {{ name: {name} }}\nspec: {{ enabled: {enabled} }}");
+        apply(sandbox, &format!("apiVersion: holdfast/v1\nkind: Switch\n{body}"));
+    }
+    prints(sandbox, "switch set a=on b=maybe --reason r", 2, "NAME=on or NAME=off");
+    prints(sandbox, "switch set a=on typo=off --reason r", 1, "switch typo does not exist");
+    prints(sandbox, "get switch a", 0, "false");
+    prints(sandbox, "switch set a=on b=off --reason r", 0, "switch a is on, switch b is off");
+    prints(sandbox, "get switch a", 0, "true");
+    prints(sandbox, "get switch b", 0, "false");
+}

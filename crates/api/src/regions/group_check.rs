@@ -35,6 +35,7 @@ to_group! {
     ListRevisionsRequest
     ListPendingChangesRequest
     SettleChangeRequest
+    SetSwitchesRequest
     ListOwnedRequest
     GetRetentionRequest
     PreviewRetentionRequest

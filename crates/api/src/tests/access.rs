@@ -238,6 +238,7 @@ ResourceService/CheckAccess         x      x         x        x        x        
 ResourceService/ListRevisions       x      x         x        x        x          x       x       x     x        x
 ResourceService/ListPendingChanges  x      x         x        x        x          x       x       x     x        x
 ResourceService/SettleChange        x      x         x        x        x          x       x       x     x        x
+ResourceService/SetSwitches         .      .         .        x        x          .       x       x     .        x
 ResourceService/ListOwned           x      x         x        x        x          x       x       x     x        x
 RestoreService/StageRestore         .      .         .        .        .          .       .       x     .        .
 RestoreService/CommitRestore        .      .         .        .        .          .       .       x     .        .

@@ -11,6 +11,7 @@ use holdfast_types::{DnsName, ResourceName, ServiceId};
 use super::locate::BareId;
 use super::scope::{IdKind, Scope};
 use crate::command::failover::explain::Target;
+use crate::command::recovery::safety::Position;
 use crate::command::resources::Kind;
 
 /// Which groups a command concerns, unless `--in` names one.
@@ -88,8 +89,9 @@ pub(super) fn reach_of(line: &ArgMatches, is_for_people: bool) -> Reach {
             bare_id(kind, args).map_or_else(|| without_id(kind, args), holder)
         }
         (Scope::Shared(kind), None) => {
-            let key =
-                one::<ResourceName>(args, "name").cloned().map(|name| ResourceKey { kind, name });
+            let first_switch = any::<Position>(args).map(|position| &position.name);
+            let name = one::<ResourceName>(args, "name").or(first_switch);
+            let key = name.cloned().map(|name| ResourceKey { kind, name });
             key.map(BareId::Shared).map_or(Reach::Global, holder)
         }
     }
@@ -200,6 +202,7 @@ mod tests {
         let mut parser = Cli::command();
         let owner = |object: &str| Reach::Owner(object.to_owned());
         let holder = |id, is_strict| Reach::Holder { id, is_strict };
+        let switch = BareId::Shared("switch/a".parse().expect("a key"));
         let silence = BareId::Shared("silence/racks".parse().expect("a key"));
         for (line, expected) in [
             ("explain eu/shop", owner("service/eu/shop")),
@@ -220,6 +223,7 @@ mod tests {
             ("plan approve db-away", owner("plan/db-away")),
             ("drill report lose-eu", owner("drill/lose-eu")),
             ("exclusion approve storm", owner("exclusion/storm")),
+            ("switch set a=on b=off --reason r", holder(switch, true)),
             ("plan approve 1", holder(BareId::Run(1), true)),
             ("plan status 1", holder(BareId::Run(1), false)),
             ("drill abort 2", holder(BareId::Drill(2), true)),

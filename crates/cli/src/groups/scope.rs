@@ -317,7 +317,7 @@ const SCOPES: &[(Scope, &[&str])] = &[
     (Scope::Shared(ResourceKind::Freeze), &["freeze end", "freeze waive"]),
     (Scope::Shared(ResourceKind::Maintenance), &["maintenance end", "maintenance show"]),
     (Scope::Shared(ResourceKind::Silence), &["silence end"]),
-    (Scope::Shared(ResourceKind::Switch), &["switch off", "switch on"]),
+    (Scope::Shared(ResourceKind::Switch), &["switch off", "switch on", "switch set"]),
 ];
 
 fn declared() -> impl Iterator<Item = (&'static str, Scope)> {

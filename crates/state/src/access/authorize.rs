@@ -70,6 +70,9 @@ impl State {
     /// Returns the binding that allows an actor's command; `None` if it needs none. Errors: the
     /// denial, or the freeze or safety rule that refuses the change.
     pub fn may(&self, actor: &Actor, command: &Command) -> Result<Option<ResourceName>, Rejection> {
+        if let Command::SetSwitches { on, off, reason } = command {
+            return self.may_set_switches(actor, on, off, reason);
+        }
         let binding = self.has_right(actor, command)?;
         self.check_inherited(actor, command)?;
         self.check_grant_ends(actor, command)?;

@@ -239,7 +239,7 @@ impl Ask {
             C::StartRun(_) | C::ChangeRun { .. } => Self { verb: Order, on: String::new() },
             C::Noted { change, .. } => return Self::of(change, service_of),
             // Each change that they are about needs a right of its own.
-            C::SettleChange { .. } | C::DecideApproval { .. } => {
+            C::SettleChange { .. } | C::DecideApproval { .. } | C::SetSwitches { .. } => {
                 Self { verb: Verb::Read, on: String::new() }
             }
             C::ReleaseResource { resource } => Self::of_declaration(&resource.parse().ok()?),

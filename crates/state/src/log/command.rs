@@ -143,6 +143,15 @@ pub enum Command {
         /// Comment; may be empty.
         comment: String,
     },
+    /// Turns existing switches on and off: all of them, or none.
+    SetSwitches {
+        /// Switches to turn on.
+        on: Vec<ResourceName>,
+        /// Switches to turn off.
+        off: Vec<ResourceName>,
+        /// Reason, which each switch stores.
+        reason: String,
+    },
     /// Takes a resource out of its owner's set.
     ReleaseResource {
         /// The resource, such as `service/shop`.
@@ -600,6 +609,7 @@ impl Command {
             Self::SettleChange { .. } => "settle_change",
             Self::DecideApproval { .. } => "decide_approval",
             Self::ReleaseResource { .. } => "release_resource",
+            Self::SetSwitches { .. } => "set_switches",
             Self::CheckRight(_) => "check_right",
             Self::Attest(_) => "attest",
             Self::ApplyResource { .. } => "apply_resource",

@@ -43,6 +43,7 @@ impl Command {
             Self::Noted { .. }
             | Self::SettleChange { .. }
             | Self::ReleaseResource { .. }
+            | Self::SetSwitches { .. }
             | Self::ApplyResource { .. }
             | Self::DeleteResource { .. }
             | Self::ApplyZone { .. }

@@ -348,8 +348,8 @@ impl State {
         for (id, refusal) in overridden {
             work.emit(Some(id), crate::recovery::check_safety::overridden(refusal));
         }
-        self.settle_unchanged(work, &reply)?;
         if let Some(key) = &key {
+            self.settle_unchanged(work, key, &reply)?;
             if let Some(member) = member {
                 self.track_drift(work, key, member, &reply);
             }
@@ -380,6 +380,7 @@ impl State {
                 self.decide_approval(work, *id, *decision, comment)
             }
             Command::ReleaseResource { resource } => self.release_resource(work, resource),
+            Command::SetSwitches { on, off, reason } => self.set_switches(work, on, off, reason),
             Command::CheckRight(_) => Ok(Reply::Done),
             Command::Attest(attestation) => Ok(Self::attest(work, attestation)),
             Command::ApplyResource { resource, if_revision } => {

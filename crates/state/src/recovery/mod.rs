@@ -15,3 +15,4 @@ pub(crate) mod plan_runner;
 pub mod readiness;
 pub mod run;
 pub mod safety;
+mod set_switches;

@@ -227,13 +227,13 @@ impl State {
     pub(crate) fn settle_unchanged(
         &mut self,
         work: &mut ApplyContext<'_>,
+        key: &DeclarationKey,
         reply: &Reply,
     ) -> Result<(), Rejection> {
         let is_unchanged = matches!(reply, Reply::Stored { changed: false, .. });
         if !is_unchanged || self.data.logic_version < PROVISIONAL_SETTLE {
             return Ok(());
         }
-        let Some(key) = work.entry.command.declaration() else { return Ok(()) };
         let name = key.to_string();
         let (pending, revisions) = (&self.data.pending, &self.data.revisions);
         let waits = |undo: &Undo| undo.name == name && is_waiting(undo, pending, revisions);

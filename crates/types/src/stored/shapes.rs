@@ -244,7 +244,8 @@ const SHAPES: &[Shape] = shapes! {
         DeclareRoles @15 { agent roles }
         RecordAddresses @18 { agent lookups } ResumeMonitoring @18 { reason }
         RegisterLeased @18 RenewLease @18 { lease }
-        DecideApproval @18 { id decision comment } ReleaseResource @18 { resource } ]
+        DecideApproval @18 { id decision comment } ReleaseResource @18 { resource }
+        SetSwitches @19 { on off reason } ]
     CommandCheck { command port fail_on_warning }
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }

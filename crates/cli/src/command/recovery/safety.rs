@@ -61,6 +61,34 @@ pub(crate) enum SwitchArgs {
     On(TurnArgs),
     /// Turn a switch off, so that its safety rules block every failover.
     Off(TurnArgs),
+    /// Set several switches in one change: all of them, or none.
+    Set(SetArgs),
+}
+
+/// Arguments of `switch set`.
+#[derive(Debug, clap::Args)]
+pub(crate) struct SetArgs {
+    /// Switches with their new positions, such as blue=on green=off.
+    #[arg(required = true, value_parser = parse_position, value_name = "NAME=POSITION")]
+    positions: Vec<Position>,
+    /// Reason for the change, recorded in the audit log.
+    #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
+    reason: String,
+}
+
+/// A switch and its new position.
+#[derive(Debug, Clone)]
+pub(crate) struct Position {
+    pub(crate) name: ResourceName,
+    enabled: bool,
+}
+
+fn parse_position(text: &str) -> Result<Position, String> {
+    let Some((name, position @ ("on" | "off"))) = text.split_once('=') else {
+        return Err("write NAME=on or NAME=off".to_owned());
+    };
+    let name = ResourceName::new(name).map_err(|error| error.to_string())?;
+    Ok(Position { name, enabled: position == "on" })
 }
 
 /// Arguments of `switch on` and `switch off`.
@@ -136,6 +164,7 @@ pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
     let (enabled, position, TurnArgs { name, reason }) = match args {
         SwitchArgs::On(args) => (true, "on", args),
         SwitchArgs::Off(args) => (false, "off", args),
+        SwitchArgs::Set(args) => return set_switches(args, session).await,
     };
     let resource = Resource { name, spec: ResourceSpec::Switch(SafetySwitch { enabled, reason }) };
     let (key, client) = (resource.key(), session.client()?);
@@ -150,6 +179,32 @@ pub(crate) async fn switch(args: SwitchArgs, session: &Session) -> Outcome {
     let index = rpc!(client.settle(what), resources.apply_resource(message)).await?.index;
     let data = serde_json::json!({ "name": key.name.as_str(), "enabled": enabled, "index": index });
     session.finish(&Page::line(data, format!("{key} is {position} (index {index})")))
+}
+
+async fn set_switches(SetArgs { positions, reason }: SetArgs, session: &Session) -> Outcome {
+    let names = |enabled: bool| -> Vec<String> {
+        positions
+            .iter()
+            .filter(|one| one.enabled == enabled)
+            .map(|one| one.name.to_string())
+            .collect()
+    };
+    let client = session.client()?;
+    let message = pb::SetSwitchesRequest {
+        request_id: client.request_id(),
+        on: names(true),
+        off: names(false),
+        reason,
+        ..Default::default()
+    };
+    let index =
+        rpc!(client.settle("set the switches"), resources.set_switches(message)).await?.index;
+    let describe = |one: &Position| {
+        format!("switch {} is {}", one.name, if one.enabled { "on" } else { "off" })
+    };
+    let text = positions.iter().map(describe).collect::<Vec<_>>().join(", ");
+    let data = serde_json::json!({ "on": names(true), "off": names(false), "index": index });
+    session.finish(&Page::line(data, format!("{text} (index {index})")))
 }
 
 /// A warning for each switch that is off, with the command that turns it on; none if the agent does not tell.

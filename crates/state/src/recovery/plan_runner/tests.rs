@@ -11,6 +11,7 @@ mod premises;
 mod regions;
 mod silence;
 mod steps;
+mod switches;
 mod switchovers;
 mod windows;
 mod writers;

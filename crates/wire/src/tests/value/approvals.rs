@@ -14,6 +14,8 @@ pub(super) fn approval_command() -> impl Strategy<Value = Command> {
         (any::<u64>(), select(vec![D::Approve, D::Reject, D::Review]), text())
             .prop_map(|(id, decision, comment)| Command::DecideApproval { id, decision, comment }),
         text().prop_map(|resource| Command::ReleaseResource { resource }),
+        (vec(resource_name(), 0..3), vec(resource_name(), 0..3), text())
+            .prop_map(|(on, off, reason)| Command::SetSwitches { on, off, reason }),
         (any::<u64>(), text()).prop_map(|(id, emergency)| {
             let clear = Command::ClearOverride { id: OverrideId(id), reason: String::new() };
             clear.noted(Note { emergency, ..Note::default() })
