@@ -94,6 +94,7 @@ mod tests {
         let spec = ResourceSpec::Freeze(Freeze {
             matchers: Vec::new().into(),
             risk: Risk::Low,
+            traffic: false,
             reason: "a test".to_owned(),
             ask: "ann".to_owned(),
             start: start.to_owned(),

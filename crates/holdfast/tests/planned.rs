@@ -90,3 +90,20 @@ fn switches_change_together_or_not_at_all() {
     prints(sandbox, "get switch a", 0, "true");
     prints(sandbox, "get switch b", 0, "false");
 }
+
+#[test]
+fn a_traffic_freeze_refuses_planned_moves_until_it_is_waived() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    ends(sandbox, "freeze add peak --traffic --for 1h --reason sale --ask bob", 0);
+    prints(sandbox, "freeze list", 0, "low, traffic");
+    for line in ["plan run away", "region evacuate eu", "failover shop --to us", "drain shop eu"] {
+        prints(sandbox, &format!("{line} --reason r"), 3, "holdfast freeze waive peak");
+        prints(sandbox, &format!("{line} --reason r --dry-run"), 3, "holdfast freeze waive peak");
+    }
+    prints(sandbox, "dns answer shop.c.test", 0, EU);
+    ends(sandbox, "ca issue user bob", 0);
+    ends(sandbox, "freeze waive peak --for 1h --cert bob.pem --key bob.key", 0);
+    ends(sandbox, "failover shop --to us --reason r", 0);
+    until(sandbox, "dns answer shop.c.test", US);
+}

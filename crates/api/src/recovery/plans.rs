@@ -5,8 +5,8 @@
 mod responses;
 
 use holdfast_ops::resource::RecoveryPlan;
-use holdfast_state::Command;
 use holdfast_state::recovery::run::{Headroom, RunChange, RunOf, RunRequest};
+use holdfast_state::{Command, Rejection};
 use holdfast_types::ResourceName;
 use holdfast_types::id::RunId;
 use holdfast_types::time::millis;
@@ -102,6 +102,11 @@ impl PlanService for Runs {
         };
         call.caller.check_scope("this plan", &|_| is_visible)?;
         let agreement = self.0.deps.agreement.clone();
+        // Readers may preview a run that they may not start, so only a freeze counts here.
+        let admitted = agreement.may(&call.caller.actor, &Command::StartRun(asked.clone()));
+        if let Err(frozen @ Rejection::Frozen { .. }) = admitted {
+            return Err(Refusal::from(frozen).into());
+        }
         let dry = computed(move || agreement.dry_run(&asked).map_err(Refusal::from)).await?;
         Ok(at(view.answers.index, responses::preview(&view, dry)))
     }

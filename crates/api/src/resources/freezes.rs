@@ -2,7 +2,7 @@
 //!
 //! `apply` enforces either only after the leader has logged its times. So the request that declares
 //! one waits for that entry. A region group logs the times of an inherited freeze itself, so the
-//! changes that a freeze can refuse wait too. Nothing else does.
+//! changes that a freeze can refuse wait too. Traffic changes do not, because they may be urgent.
 
 use std::time::Duration;
 

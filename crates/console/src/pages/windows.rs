@@ -69,7 +69,9 @@ pub(super) async fn planned(visit: &Visit<'_>) -> Panel {
                 (Cell::new(effects.join(", ")), &window.matchers, &window.reason)
             }
             ResourceSpec::Freeze(freeze) => {
-                let effect = format!("freezes changes of {} risk and above", freeze.risk.label());
+                let traffic = if freeze.traffic { "planned traffic changes, and " } else { "" };
+                let effect =
+                    format!("freezes {traffic}changes of {} risk and above", freeze.risk.label());
                 let waivers = freeze.waivers.iter().filter(|one| one.until.0.0 > visit.now_ms);
                 let detail = format!("ask {}; waivers in force: {}", freeze.ask, waivers.count());
                 (Cell::new(effect).detail(detail), &freeze.matchers, &freeze.reason)

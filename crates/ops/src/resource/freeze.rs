@@ -1,6 +1,7 @@
 //! Freezes (`kind: Freeze`): times in which declared changes of services and zones are refused.
 //!
-//! Orders of operators, automatic failover and endpoints that register themselves are never frozen.
+//! With `traffic`, planned traffic changes are refused too. Automatic failover and endpoints that
+//! register themselves are never frozen.
 //! The leader writes into the log when each freeze takes place.
 
 use alloc::format;
@@ -11,6 +12,7 @@ use holdfast_types::spec::{SpecError, spec_error};
 use holdfast_types::time::{Moment, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use super::brief::serialize_briefly;
 use super::{DeclaredMatchers, Period, Plain, Timetable, matchers};
 use crate::alert::{Labels, Matchers};
 
@@ -45,7 +47,7 @@ impl Risk {
 }
 
 /// A freeze, as people declare it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Freeze {
     /// What is frozen, by `namespace`, `service`, `tier`, `owner` or `zone`. Value: list of matchers, such as
@@ -73,7 +75,24 @@ pub struct Freeze {
     /// Exceptions that have been approved.
     #[serde(default)]
     pub waivers: Vec<Waiver>,
+    /// Whether it also refuses [planned traffic changes](guides/plan-maintenance.md#freeze-planned-traffic-changes).
+    #[serde(default)]
+    pub traffic: bool,
 }
+
+// Older agents and clients refuse unknown keys, so `traffic` is written only if it is set.
+serialize_briefly! { Freeze {
+    "matchers": matchers,
+    "risk": risk,
+    "reason": reason,
+    "ask": ask,
+    "start": start,
+    "duration": duration,
+    "repeat": repeat,
+    "except": except,
+    "waivers": waivers;
+    "traffic": traffic
+} }
 
 /// An exception from a freeze, which a person approves for others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,8 @@
 //! Only commands of clients are checked. So the group still takes back what nobody confirmed.
 //! Whoever approves an exception applies it under their own name, and cannot use it.
 
+mod traffic;
+
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -24,14 +26,16 @@ use crate::resources::revision::DeclarationKey;
 use crate::resources::window_schedule::under_way;
 
 impl State {
-    /// Checks that no freeze refuses a declared change. Errors: the freeze, its end and whom to ask.
+    /// Checks that no freeze refuses a command. Errors: the freeze, its end and whom to ask.
     pub(crate) fn check_freezes(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
         if let Command::MoveZone(ZoneMove::Release { apex, to }) = command
             && *to != self.data.group
         {
             return self.check_leaving(actor, apex);
         }
-        let Some(key) = command.declaration() else { return Ok(()) };
+        let Some(key) = command.declaration() else {
+            return self.check_traffic_freezes(actor, command.change());
+        };
         if matches!(key, DeclarationKey::Resource(_)) {
             return Ok(());
         }
@@ -280,6 +284,7 @@ mod tests {
         let freeze = Freeze {
             matchers: Vec::new().into(),
             risk: Risk::Low,
+            traffic: false,
             reason: "the best weeks".into(),
             ask: "releases".into(),
             start: "2026-01-01T00:00 UTC".into(),

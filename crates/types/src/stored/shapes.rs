@@ -367,7 +367,7 @@ const SHAPES: &[Shape] = shapes! {
     Former { peer_address @2 since @2 name @4 }
     FormerPlace { active placed }
     FormerWriter { service at writer }
-    Freeze { matchers risk reason ask start duration repeat except waivers }
+    Freeze { matchers risk reason ask start duration repeat except waivers traffic @19 }
     GatePolicy { warn_below block_below risk }
     GateWaiver { approved_by reason until }
     GeoRule { matches pools }

@@ -44,6 +44,9 @@ pub(crate) struct AddArgs {
     /// Lowest risk level to block: low (something new), medium (a change) or high (a deletion).
     #[arg(long, value_enum, default_value_t = LeastRisk::Low)]
     risk: LeastRisk,
+    /// Also block planned failovers, drains and plan runs, unless their source is down.
+    #[arg(long)]
+    traffic: bool,
     #[command(flatten)]
     times: Times,
     /// Reason for the freeze.
@@ -129,6 +132,7 @@ fn declared(args: AddArgs, now: Timestamp) -> Resource {
     let spec = ResourceSpec::Freeze(Freeze {
         matchers: args.matchers.into(),
         risk: args.risk.into(),
+        traffic: args.traffic,
         reason: args.reason,
         ask: args.ask,
         start: args.times.start(now),
@@ -151,10 +155,11 @@ fn page(freezes: &[(Resource, u64)], now: Timestamp) -> Page {
         let waivers = in_force.map(|one| {
             format!("{} until {} for {}", one.approved_by, one.until.0, scope(&one.matchers))
         });
+        let traffic = if freeze.traffic { ", traffic" } else { "" };
         table.row([
             resource.name.as_str().into(),
             standing.as_str().into(),
-            freeze.risk.label().into(),
+            format!("{}{traffic}", freeze.risk.label()).into(),
             time_windows::listed(&freeze.matchers).into(),
             freeze.reason.as_str().into(),
             freeze.ask.as_str().into(),

@@ -2,6 +2,7 @@
 
 mod boundaries;
 mod failover_events;
+mod freezes;
 mod late_services;
 mod lower_ttl;
 mod moves;
