@@ -56,7 +56,7 @@ use crate::server::caller::Caller;
 use crate::server::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 140] = {
+const NEEDS: [(&str, Need); 142] = {
     use Need::{Change, Filtered, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -138,6 +138,9 @@ const NEEDS: [(&str, Need); 140] = {
         // The signature is the right: bindings may be out of date or out of reach.
         ("OfflineService/DeliverOrder", Judged),
         ("OfflineService/GetOfflineState", May(Read)),
+        // Readers may make a dry run, and `apply` requires `order` for the change.
+        ("OverrideService/MoveTraffic", Change(Read, "service", &[2])),
+        ("PlanService/EvacuateRegion", Change(Read, "region", &[2, 1])),
         ("OverrideService/SetOverride", Change(Order, "service", &[2])),
         ("OverrideService/ClearOverride", Change(Order, "override", &[2])),
         ("OverrideService/ListOverrides", Filtered),

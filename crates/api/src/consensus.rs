@@ -14,6 +14,7 @@ use holdfast_failover::overrides::Order;
 use holdfast_ops::resource::Resource;
 use holdfast_state::audit::chain::{Hash, Head};
 use holdfast_state::cluster::membership::MembershipChange;
+use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
 use holdfast_state::recovery::run::{DryRun, RunRequest};
 use holdfast_state::{
     Actor, AnswerChange, Command, Declared, OpinionHistory, Outcome, Rejection, View,
@@ -90,6 +91,15 @@ pub trait Consensus: Send + Sync + 'static {
         order: &Order,
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection>;
+
+    /// What a traffic change would do, as far as it is known here. Errors: it would be refused, or
+    /// the implementation has no dry runs.
+    fn preview_traffic(&self, request: &TrafficRequest<'_>) -> Result<TrafficPreview, Rejection> {
+        Err(Rejection::Unsafe {
+            problem: format!("this server cannot preview a {}", request.goal.label()),
+            next_step: "send the request without dry_run".to_owned(),
+        })
+    }
 
     /// The owner epoch that a release would give out, as far as it is known here. Errors: it would be refused.
     fn check_release(&self, apex: &holdfast_types::DnsName, to: GroupId) -> Result<u64, Rejection>;

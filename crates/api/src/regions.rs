@@ -3,6 +3,7 @@
 mod group_check;
 pub(crate) mod rbac_sync;
 pub(crate) mod region_router;
+pub(crate) mod relay;
 pub(crate) mod routing;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -147,7 +147,7 @@ pub async fn serve(
     let cluster = config.tls.as_ref().map(|_| deps.facts.identity().cluster);
     let agreement = Arc::clone(&deps.agreement);
     let context = Context::new(deps, Arc::clone(&feed), closing.clone());
-    let context = Context { tls: config.tls.clone(), ..context };
+    let context = Context { tls: config.tls.clone(), local: config.guests.local_api(), ..context };
     let tls =
         config.tls.clone().map(|tls| tls.with_desk(Arc::new(JoinHandler::new(context.clone()))));
     let rate = Rate { per_second: config.requests_per_second, burst: config.burst };

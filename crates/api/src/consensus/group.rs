@@ -13,6 +13,7 @@ use holdfast_consensus::{
 use holdfast_failover::overrides::Order;
 use holdfast_ops::resource::Resource;
 use holdfast_state::audit::chain::Hash;
+use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
 use holdfast_state::recovery::run::{DryRun, RunRequest};
 use holdfast_state::{
     Actor, AnswerChange, Command, Declared, OpinionHistory, Outcome, Rejection, View,
@@ -140,6 +141,10 @@ impl Consensus for Group {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         Self::preview_order(self, service, order, lasting)
+    }
+
+    fn preview_traffic(&self, request: &TrafficRequest<'_>) -> Result<TrafficPreview, Rejection> {
+        self.read_newest(|state| state.preview_traffic(request))
     }
 
     fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {

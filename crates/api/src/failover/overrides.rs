@@ -110,6 +110,14 @@ pub(crate) fn answer(answers: &NameAnswers) -> pb::NameAnswer {
     pb::NameAnswer { records: AnswerChange::ways(answers), ttl_ms }
 }
 
+pub(super) fn answer_change(change: &AnswerChange) -> pb::AnswerChange {
+    pb::AnswerChange {
+        name: change.name.to_string(),
+        now: Some(answer(&change.now)),
+        then: Some(answer(&change.then)),
+    }
+}
+
 /// Every order has a reason.
 pub(crate) fn reasoned(reason: &str) -> Result<String, Refusal> {
     if reason.trim().is_empty() {
@@ -124,7 +132,7 @@ pub(crate) fn optional(reason: &str) -> Result<String, Refusal> {
 }
 
 /// Every order has an end.
-fn lasting(ms: u64) -> Result<Duration, Refusal> {
+pub(super) fn lasting(ms: u64) -> Result<Duration, Refusal> {
     if ms == 0 {
         return Err(Refusal::field("lasting_ms", "it is 0; the duration must be 1s to 30d"));
     }
@@ -153,6 +161,13 @@ impl Overrides {
 }
 
 impl OverrideService for Overrides {
+    async fn move_traffic(
+        &self,
+        request: Request<pb::MoveTrafficRequest>,
+    ) -> Result<Response<pb::MoveTrafficResponse>, Status> {
+        super::traffic::move_traffic(&self.0, request).await
+    }
+
     async fn set_override(
         &self,
         request: Request<pb::SetOverrideRequest>,
@@ -309,12 +324,7 @@ impl OverrideService for Overrides {
         let (index, group) = (view.answers.index, view.answers.group.0);
         call.caller.check_service(&service)?;
         let changes = self.0.deps.agreement.preview_order(&service, &order, lasting);
-        let change = |one: AnswerChange| pb::AnswerChange {
-            name: one.name.to_string(),
-            now: Some(answer(&one.now)),
-            then: Some(answer(&one.then)),
-        };
-        let changes = changes.map_err(Refusal::from)?.into_iter().map(change).collect();
+        let changes = changes.map_err(Refusal::from)?.iter().map(answer_change).collect();
         let (overriding, now) = (rule_names(&call.body.override_rules)?, self.0.deps.clock.now());
         check_order_rules(&view, (&service, &order), &overriding, now).map_err(Refusal::from)?;
         Ok(at(index, pb::PreviewOverrideResponse { changes, index, group }))

@@ -2,6 +2,7 @@
 //!
 //! `apply` decides all about a run. This service only reads requests and shows what the view has.
 
+mod evacuation;
 mod responses;
 
 use holdfast_ops::resource::RecoveryPlan;
@@ -109,6 +110,13 @@ impl PlanService for Runs {
         }
         let dry = computed(move || agreement.dry_run(&asked).map_err(Refusal::from)).await?;
         Ok(at(view.answers.index, responses::preview(&view, dry)))
+    }
+
+    async fn evacuate_region(
+        &self,
+        request: Request<pb::EvacuateRegionRequest>,
+    ) -> Result<Response<pb::EvacuateRegionResponse>, Status> {
+        evacuation::evacuate(self, request).await
     }
 
     async fn get_run(

@@ -32,6 +32,7 @@ use crate::node::{CheckRunner, HeartbeatSink, NodeFacts, Propagation, VersionGat
 use crate::regions::rbac_sync::RbacSync;
 use crate::server::caller::Call;
 use crate::server::fair_semaphore::FairSemaphore;
+use crate::server::local::LocalApi;
 use crate::server::rate_limit::Buckets;
 use crate::server::refusal::Refusal;
 use crate::server::request_digest::digest;
@@ -100,6 +101,8 @@ pub(crate) struct Context {
     pub(crate) tls: Option<holdfast_wire::tls::ServerTls>,
     /// The link to the global group, if this is a region's.
     pub(crate) heir: Option<Arc<RbacSync>>,
+    /// The way to the other groups. Only the global group's is connected.
+    pub(crate) local: LocalApi,
 }
 
 /// What a change came to.
@@ -132,6 +135,7 @@ impl Context {
             attester,
             tls: None,
             heir: None,
+            local: LocalApi::default(),
             large: Arc::new(FairSemaphore::new(LARGE_ZONES)),
             probes: Arc::new(FairSemaphore::new(REQUESTED_PROBES)),
             changes: Arc::default(),

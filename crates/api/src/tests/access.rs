@@ -195,11 +195,13 @@ OverrideService/ResumeAutomation    .      .         .        x        x        
 OverrideService/SetPause            .      .         .        x        x          .       x       x     .        x
 OverrideService/EndPause            .      .         .        x        x          .       x       x     .        x
 OverrideService/PreviewOverride     x      x         x        x        x          x       x       x     x        x
+OverrideService/MoveTraffic         x      x         x        x        x          x       x       x     x        x
 OverrideService/ApproveMove         .      .         .        x        x          .       x       x     .        x
 OverrideService/Switchover          .      .         .        x        x          .       x       x     .        x
 OverrideService/EndPlacement        .      .         .        x        x          .       x       x     .        x
 PlanService/StartRun                .      .         .        x        x          .       x       x     .        x
 PlanService/PreviewRun              x      x         x        x        x          x       x       x     x        x
+PlanService/EvacuateRegion          x      x         x        x        x          x       x       x     x        x
 PlanService/GetRun                  x      x         x        x        x          x       x       x     x        x
 PlanService/ListRuns                x      x         x        x        x          x       x       x     x        x
 PlanService/CheckPlans              x      x         x        x        x          x       x       x     x        x

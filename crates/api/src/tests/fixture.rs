@@ -21,6 +21,7 @@ use holdfast_ops::resource::Resource;
 use holdfast_seal::{Sealer, SealingKeys};
 use holdfast_state::audit::chain::{Hash, Head, Record};
 use holdfast_state::cluster::membership::{self as joining, MembershipChange};
+use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
 use holdfast_state::recovery::run::{DryRun, RunRequest};
 use holdfast_state::{
     Actor, AnswerChange, Command, Declared, Entry, OpinionHistory, OpinionLog, Outcome, Rejection,
@@ -300,6 +301,10 @@ impl Consensus for Replica {
         lasting: Duration,
     ) -> Result<Vec<AnswerChange>, Rejection> {
         self.state.lock().expect("not poisoned").preview_order(service, order, lasting)
+    }
+
+    fn preview_traffic(&self, request: &TrafficRequest<'_>) -> Result<TrafficPreview, Rejection> {
+        self.state.lock().expect("not poisoned").preview_traffic(request)
     }
 
     fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {

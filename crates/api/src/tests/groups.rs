@@ -19,6 +19,7 @@ use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
+use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use holdfast_wire::tls::LiveTls;
@@ -32,6 +33,7 @@ use super::access::{binding, person, resource};
 use super::bearer::{bearing, create, revoke, uncertified, wish};
 use super::fixture::{Node, Replica, apply, apply_zone, deps, id, service};
 use super::refusals::check;
+use super::traffic::{active, failover, force_up, send};
 use super::trust::{authority, material};
 use crate::consensus::{AgreementError, AgreementErrorKind, Consensus as _, GroupMember};
 use crate::{ABOUT_METADATA, ApiConfig, GROUP_METADATA, GROUPS_METADATA, RegionRouter};
@@ -459,4 +461,76 @@ async fn an_emergency_names_its_request_and_a_revoked_token_gets_no_approval() {
     let done = far.delete_service(request).await.expect("an emergency does not wait");
     let named = done.metadata().get(EMERGENCY_METADATA).and_then(|id| id.to_str().ok());
     assert_eq!(named, Some(latest().to_string().as_str()));
+}
+
+#[tokio::test]
+async fn a_traffic_change_finds_its_group_and_a_viewer_may_only_preview_it() {
+    let pair = Pair::start().await;
+    force_up(&pair.region, "shop", &["blue", "green"]);
+    for node in [&pair.near, &pair.far] {
+        let viewer = pair.person(node, "vera").await;
+        let dry_run = pb::MoveTrafficRequest { dry_run: true, ..failover(None) };
+        assert!(send(&viewer, dry_run).await.expect("she may read").changed);
+        let denied = send(&viewer, failover(None)).await.expect_err("she only reads");
+        check(&denied, Code::PermissionDenied, "PERMISSION_DENIED", "vera");
+        assert_eq!(active(&pair.region), "blue");
+    }
+    let moved = send(&pair.person(&pair.far, "olga").await, failover(None)).await;
+    assert_eq!(moved.expect("she may").created.expect("an override").actor, "olga");
+    assert_eq!(active(&pair.region), "green");
+}
+
+#[tokio::test]
+async fn a_relayed_request_keeps_the_scope_of_its_token() {
+    let pair = Pair::start().await;
+    force_up(&pair.region, "shop", &["blue", "green"]);
+    let (_, token) = create(&pair.person(&pair.near, "root").await, wish(&["read"], &[])).await;
+    let mut client = OverrideServiceClient::new(pair.person(&pair.far, "root").await);
+    let denied = client.move_traffic(bearing(&token, failover(None))).await;
+    check(
+        &denied.expect_err("it only reads"),
+        Code::PermissionDenied,
+        "PERMISSION_DENIED",
+        "token",
+    );
+    assert_eq!(active(&pair.region), "blue");
+}
+
+#[tokio::test]
+async fn an_evacuation_names_each_group_and_waits_for_no_lost_one() {
+    let pair = Pair::start().await;
+    let root = pair.person(&pair.far, "root").await;
+    let mut shop = service("shop");
+    shop.pools[0].region = Some("west".into());
+    let mut registry = RegistryServiceClient::new(root.clone());
+    registry.apply_service(in_eu(apply(shop))).await.expect("it is possible");
+    force_up(&pair.region, "shop", &["blue", "green"]);
+    let evacuate = |region: &str| pb::EvacuateRegionRequest {
+        request_id: id(),
+        evacuation: Some(pb::Evacuation { region: region.into(), ..Default::default() }),
+        reason: "flood".into(),
+        ..Default::default()
+    };
+    let mut viewer = PlanServiceClient::new(pair.person(&pair.far, "vera").await);
+    let denied = viewer.evacuate_region(evacuate("west")).await.expect_err("she only reads");
+    check(&denied, Code::PermissionDenied, "PERMISSION_DENIED", "vera");
+    let mut client = PlanServiceClient::new(root);
+    let unknown = client.evacuate_region(evacuate("mars")).await.expect_err("no pool is there");
+    check(&unknown, Code::FailedPrecondition, "RUN", "region mars");
+    assert_eq!(active(&pair.region), "blue");
+
+    *pair.global.broken.lock().expect("not poisoned") = Some(no_quorum());
+    let request = evacuate("west");
+    let partial = client.evacuate_region(request.clone()).await.expect("eu accepts").into_inner();
+    let [global, eu] = &partial.groups[..] else { panic!("{partial:?}") };
+    assert!(!partial.complete);
+    assert_eq!(global.error.as_ref().expect("an error").reason, "NO_QUORUM");
+    assert_eq!((eu.group.as_str(), eu.run_id), ("eu", Some(1)));
+    assert_eq!(active(&pair.region), "green");
+
+    *pair.global.broken.lock().expect("not poisoned") = None;
+    let retried = client.evacuate_region(request.clone()).await.expect("a retry").into_inner();
+    assert!(retried.complete && retried.groups[0].unaffected, "{retried:?}");
+    let alone = client.evacuate_region(in_eu(request)).await.expect("a retry").into_inner();
+    assert_eq!((alone.groups[0].group.as_str(), alone.groups[0].run_id), ("eu", Some(1)));
 }

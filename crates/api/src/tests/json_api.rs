@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 
 use holdfast_ops::resource::Role;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader, Lines};
 use tokio::net::{TcpListener, TcpStream};
@@ -14,7 +15,8 @@ use tonic_prost::ProstCodec;
 
 use super::access::WHO_MAY;
 use super::bearer::{Secured, bearing, create, revoke, uncertified, wish};
-use super::fixture::deps;
+use super::fixture::{apply, apply_zone, deps, service};
+use super::traffic::force_up;
 use crate::http::json_api::HTTP_STREAMS;
 use crate::{CallerToken, CallsConfig, CallsDeps, serve_calls};
 
@@ -273,4 +275,18 @@ async fn a_caller_has_a_limited_number_of_streams_which_end_at_shutdown() {
     drop(served.stop);
     assert_eq!(open[0].next("event: ").await, "error");
     assert!(open[0].next("data: ").await.contains("SHUTTING_DOWN"));
+}
+
+#[tokio::test]
+async fn one_post_fails_a_service_over() {
+    let served = Served::start().await;
+    let mut registry = RegistryServiceClient::new(served.agent.root.clone());
+    registry.apply_zone(apply_zone()).await.expect("it is possible");
+    registry.apply_service(apply(service("shop"))).await.expect("it is possible");
+    force_up(&served.agent.node.replica, "shop", &["blue", "green"]);
+    let token = served.token(&["read", "order"], &["service/shop"]).await;
+    let body = json!({ "service": "shop", "goal": { "failover": {} } }).to_string();
+    let reply = served.send("POST /v1/OverrideService/MoveTraffic", &token, "", &body).await;
+    let (status, moved) = reply.json().await;
+    assert_eq!((status, &moved["selection"]["active"]), (200, &json!("green")), "{moved}");
 }

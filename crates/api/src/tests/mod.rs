@@ -45,5 +45,6 @@ mod signing;
 mod slos;
 mod steering;
 mod teams;
+mod traffic;
 mod trust;
 mod watch;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_ops::resource::PlanStep;
 use holdfast_state::View;
 use holdfast_state::analysis::run_progress::{awaited, elapsed, next_step, objective};
-use holdfast_state::recovery::run::{DryRun, DryStep, PlanRun, RunTarget, StepRecord};
+use holdfast_state::recovery::run::{DryRun, DryStep, PlanRun, RunState, RunTarget, StepRecord};
 use holdfast_types::time::millis;
 use holdfast_types::{ServiceId, Timestamp};
 use holdfast_wire::Convert as _;
@@ -28,12 +28,19 @@ pub(crate) fn list(
 
 /// Returns a run with its steps and services.
 pub(super) fn whole(view: &View, run: &PlanRun, now: Timestamp) -> pb::GetRunResponse {
+    let remaining = super::evacuation::remaining(view, run);
+    let mut status = status(view, run, now);
+    // The evacuation is in force, so it needs neither a new run nor a rollback.
+    if let Some(first) = remaining.first().filter(|_| run.state == RunState::Failed) {
+        status.next_step = format!("holdfast explain {}", first.service);
+    }
     pb::GetRunResponse {
-        run: Some(status(view, run, now)),
+        run: Some(status),
         steps: run.steps.iter().map(|record| step(run, record, now)).collect(),
         coming_steps: coming(run),
         services: services(&run.targets),
         left_out: texts(&run.left_out),
+        remaining,
         index: view.answers.index,
         group: view.answers.group.0,
     }
