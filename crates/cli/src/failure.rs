@@ -35,7 +35,7 @@ struct Parts {
     tried: Vec<Tried>,
     facts: Vec<(&'static str, String)>,
     quiet: bool,
-    absent: bool,
+    code: Option<tonic::Code>,
     open: bool,
 }
 
@@ -61,7 +61,7 @@ impl Failure {
             tried: Vec::new(),
             facts: Vec::new(),
             quiet: false,
-            absent: false,
+            code: None,
             open: false,
         }))
     }
@@ -92,7 +92,7 @@ impl Failure {
         };
         let mut failure = Self::new(Exit::of_status(status.code()), String::new());
         let parts = &mut failure.0;
-        parts.absent = status.code() == tonic::Code::NotFound;
+        parts.code = Some(status.code());
         if let Some(told) = details.error_info() {
             let said = |keys: &[&str]| keys.iter().find_map(|key| told.metadata.get(*key)).cloned();
             parts.reason = Some(told.reason.clone()).filter(|reason| !reason.is_empty());
@@ -107,7 +107,8 @@ impl Failure {
         let repeated = parts.next.as_ref().map(|next| format!("; {next}")).unwrap_or_default();
         let why = message.strip_suffix(repeated.as_str()).unwrap_or(&message);
         let why = reworded(why);
-        parts.message = format!("cannot {what}: {why}");
+        let lead = format!("cannot {what}");
+        parts.message = if why.starts_with(&lead) { why.clone() } else { format!("{lead}: {why}") };
         if let Some(violation) = details.bad_request().and_then(|bad| bad.field_violations.first())
             && !why.contains(&violation.field)
         {
@@ -208,7 +209,12 @@ impl Failure {
 
     /// Whether what was asked for does not exist.
     pub(crate) fn is_about_absence(&self) -> bool {
-        self.0.absent
+        self.0.code == Some(tonic::Code::NotFound)
+    }
+
+    /// Whether the agent is too old to know the method.
+    pub(crate) fn is_unsupported(&self) -> bool {
+        self.0.code == Some(tonic::Code::Unimplemented)
     }
 
     /// Whether the caller lacks a right that it needs.

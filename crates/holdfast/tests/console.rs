@@ -209,3 +209,28 @@ fn a_team_sees_and_changes_only_its_own_services() {
     }
     console.expect(("POST", "change", "do=pause&service=plums/cart&for=1h&reason=r"), 403);
 }
+
+#[test]
+fn traffic_forms_move_a_service_only_as_previewed() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = regions::start(sandbox);
+    for (endpoint, row) in [("e1", "127.0.1.1:80,UP"), ("e2", "127.0.2.1:80,UP")] {
+        until(sandbox, &format!("endpoint heartbeat cart {endpoint} beat --once"), "");
+        until(sandbox, "endpoint list cart -o csv", row);
+    }
+    let console = Console::start(sandbox, "--timeout 30s");
+    let failover = "do=failover&service=cart&to=two&for=1h";
+    has(&console.page(&format!("change?{failover}")), "A 127.0.1.1 A 127.0.2.1");
+    let outdated = console.previewed(failover);
+    ends(sandbox, "override set cart --pin one --for 1h --reason r", 0);
+    has(&console.send("POST", "change", &outdated), "preview has changed");
+    for (form, button, address) in [
+        (failover, "Fail back to one", "127.0.2.1"),
+        ("do=failback&service=cart", "Fail over to two", "127.0.1.1"),
+        ("do=drain&service=cart&what=e1&for=1h&reason=r", "do=undrain", "127.0.2.1"),
+        ("do=undrain&service=cart&what=e1", "Fail over to two", "127.0.1.1"),
+    ] {
+        has(&console.change(form), button);
+        until(sandbox, "dns answer www.cart.test", address);
+    }
+}

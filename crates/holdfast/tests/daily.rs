@@ -1,5 +1,8 @@
 //! The daily commands against one agent on loopback. Heartbeats decide which endpoints are up.
 
+mod admission;
+mod evacuation;
+
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Stdio};
 
@@ -109,7 +112,8 @@ fn failover_is_previewed_repeatable_and_undone_by_failback() {
     resolves_to(sandbox, US);
     prints(sandbox, "failover shop --for 1h", 0, &["already on pool us", "expires in"]);
     assert_eq!(overrides(sandbox), 1);
-    prints(sandbox, "status shop", 0, &["resolves to us[us-1]", "drain pool/eu", "upgrade"]);
+    prints(sandbox, "status shop", 0, &["resolves to us[us-1]", "upgrade"]);
+    prints(sandbox, "override list", 0, &["failover to pool/us"]);
     prints(sandbox, "explain shop", 0, &["holdfast failback shop"]);
 
     prints(sandbox, "failover shop --to ap", 0, &["undo: holdfast failover shop --to us"]);
@@ -182,7 +186,7 @@ fn a_second_failure_avoids_the_pool_under_maintenance() {
 }
 
 #[test]
-fn an_endpoint_that_stays_in_dns_for_ipv4_is_an_error_every_time() {
+fn a_change_that_would_leave_an_endpoint_in_dns_for_ipv4_is_refused() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
     let service = SERVICE.replace("TTL", "1h").replace("RULES", "");
@@ -191,10 +195,8 @@ fn an_endpoint_that_stays_in_dns_for_ipv4_is_an_error_every_time() {
     beat_once(sandbox, &[("eu-1", EU), ("us-1", "[::1]")]);
     for line in ["drain shop eu-1", "failover shop"] {
         prints(sandbox, &format!("{line} --dry-run"), 3, &["eu-1 would stay in DNS"]);
-        for _ in 0..2 {
-            prints(sandbox, line, 3, &["eu-1 is still in DNS for lack of another IPv4 endpoint"]);
-        }
-        ends(sandbox, "undrain shop", 0);
+        prints(sandbox, line, 3, &["eu-1 would stay in DNS for lack of another IPv4 endpoint"]);
+        assert_eq!(overrides(sandbox), 0);
     }
 }
 
@@ -273,7 +275,7 @@ fn drain_takes_bare_names_and_keeps_the_last_healthy_endpoint() {
     prints(sandbox, "drain shop eu-1", 0, &["already drained"]);
     prints(sandbox, &format!("drain shop {EU}:80"), 0, &["already drained"]);
     prints(sandbox, &format!("drain shop {EU}:81"), 1, &["no endpoint at this address"]);
-    prints(sandbox, "failback shop", 3, &["pool eu is drained", "holdfast undrain shop eu-1"]);
+    prints(sandbox, "failback shop", 3, &["pool eu is drained", "undrain shop endpoint/eu-1"]);
     prints(sandbox, "status shop", 0, &["drained: eu-1"]);
     prints(sandbox, "explain shop", 0, &["holdfast undrain shop"]);
     prints(sandbox, "describe shop", 64, &["holdfast describe service shop"]);

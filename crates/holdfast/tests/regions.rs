@@ -156,8 +156,8 @@ fn events_quotas_and_evacuations_hide_no_region() {
     assert_eq!(quotas["entries"][1]["in"], "eu", "{quotas}");
     assert_eq!(quotas["entries"][1]["usage"]["services"], 1, "{quotas}");
 
-    let refused = ends(sandbox, "region evacuate cart --reason flood", 3);
-    assert!(refused.contains("for a region group (eu), add --in GROUP"), "{refused}");
+    let text = ends(sandbox, "region evacuate cart --reason flood", 0);
+    assert!(text.contains("group eu\nrun 1 of evacuate"), "{text}");
 }
 
 #[test]

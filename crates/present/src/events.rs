@@ -141,7 +141,7 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         }
         Event::OverrideSet(order) => format!(
             "{} by {} until {}: {} (override {})",
-            humanize::order(order.order.as_ref()),
+            humanize::stored_override(order),
             order.actor,
             humanize::moment(order.expires_at_ms),
             with_ticket(&order.reason, &order.ticket),
@@ -150,7 +150,7 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         Event::OverrideEnded(e) => {
             let order = e.r#override.as_ref();
             let number = order.map_or(0, |order| order.id);
-            let what = humanize::order(order.and_then(|order| order.order.as_ref()));
+            let what = order.map_or_else(|| humanize::order(None), humanize::stored_override);
             with_reason(format!("{what} ended by {} (override {number})", e.by), &reason(&e.reason))
         }
         Event::Guided(change) => guided(change).unwrap_or_default(),

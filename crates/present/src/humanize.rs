@@ -242,6 +242,14 @@ pub fn order(order: Option<&pb::Order>) -> String {
     }
 }
 
+/// What an override does: its order, or `failover to pool/us`.
+pub fn stored_override(stored: &pb::Override) -> String {
+    match &stored.target {
+        Some(pool) => format!("failover to pool/{pool}"),
+        None => order(stored.order.as_ref()),
+    }
+}
+
 fn scope(scope: &pb::Scope) -> String {
     match &scope.scope {
         Some(pb::scope::Scope::Endpoint(name)) => format!("endpoint/{name}"),

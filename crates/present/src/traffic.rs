@@ -1,10 +1,16 @@
-//! Manual failovers, failbacks and drains: which steps they take, and how these are sent.
+//! Manual failovers, failbacks and drains.
+//!
+//! The agent decides them in one `MoveTraffic` call, which a [`Description`] puts into words.
+//!
+//! [`Change`], [`execute`] and their helpers are only the fallback for clusters below version 19,
+//! where the client plans several writes and sends them one by one:
 //!
 //! ```text
 //! Situation ─▶ failover, failback, drain, undrain ─▶ Change ─▶ predict ─▶ execute ─▶ verify
 //! ```
 
 mod change;
+mod description;
 mod execute;
 mod outcome;
 mod records;
@@ -14,6 +20,7 @@ mod situation;
 pub use change::{
     Change, FAILOVER_REASON, Goal, RETURN_PIN, Step, drain, failback, failover, undrain,
 };
+pub use description::{Description, NEEDS_UPGRADE};
 pub use execute::{Incomplete, Options, Transport, execute, further_steps, has_switched};
 pub use outcome::{predict, verify};
 pub use records::{DnsChange, derived};

@@ -160,7 +160,10 @@ fn a_failover_in_a_region_group_waits_for_a_second_person_unless_it_is_an_emerge
         await_alert(&ear, "ApprovalPending", "firing")?;
         has(by("op", &approve)?, &["cannot be the second person", "exit 5"])?;
         answers(&eu)?;
-        has(by("ben", &approve)?, &["OPS-1234", "drain pool eu for 1h", "is approved", "exit 0"])?;
+        has(
+            by("ben", &approve)?,
+            &["OPS-1234", "fail over to pool us for 1h", "is approved", "exit 0"],
+        )?;
         answers(&us)?;
 
         let ([emergency], [review]) = (APPROVALS.steps(4)?, APPROVALS.steps(5)?);

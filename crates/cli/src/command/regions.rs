@@ -11,7 +11,7 @@ use holdfast_types::{RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
 pub(crate) use self::groups::check_may_leave;
-use super::recovery::plan::{StartArgs, start};
+use super::recovery::plan::{StartArgs, evacuate};
 use crate::session::{Outcome, Session};
 
 /// Commands of `region`.
@@ -73,6 +73,6 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let what = format!("{} region {region}", if back { "return to" } else { "evacuate" });
     let to = to.map(|place| place.to_string()).unwrap_or_default();
     let wave_size = args.wave_size.unwrap_or_default().into();
-    let of = pb::run_terms::Of::Evacuation(pb::Evacuation { region, to, back, wave_size });
-    start(session, of, &what, args.start).await
+    let evacuation = pb::Evacuation { region, to, back, wave_size };
+    evacuate(session, evacuation, &what, args.start).boxed_local().await
 }

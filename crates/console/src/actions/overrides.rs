@@ -80,7 +80,7 @@ pub(super) async fn clear(visit: &Visit<'_>) -> Result<Action, Problem> {
     let all = rpc!(api, overrides.list_overrides(list)).await?.overrides;
     let plan = all.iter().find(|one| one.id == id).map(|one| {
         let facts = Part::facts([
-            ("Override", Cell::new(humanize::order(one.order.as_ref()))),
+            ("Override", Cell::new(humanize::stored_override(one))),
             ("Set by", Cell::new(&one.actor)),
             ("Reason", Cell::new(with_ticket(&one.reason, &one.ticket))),
         ]);

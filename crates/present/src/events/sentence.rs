@@ -42,14 +42,14 @@ fn told(record: &pb::AuditRecord, event: &Event) -> Option<String> {
         }
         Event::OverrideSet(order) => {
             let (what, until) =
-                (humanize::order(order.order.as_ref()), humanize::moment(order.expires_at_ms));
+                (humanize::stored_override(order), humanize::moment(order.expires_at_ms));
             let text =
                 format!("{} set the override {what} for {service} until {until}", order.actor);
             with_reason(text, &with_ticket(&order.reason, &order.ticket))
         }
         Event::OverrideEnded(e) => {
-            let order = e.r#override.as_ref().and_then(|order| order.order.as_ref());
-            let what = humanize::order(order);
+            let ended = e.r#override.as_ref();
+            let what = ended.map_or_else(|| humanize::order(None), humanize::stored_override);
             with_reason(format!("{} ended the override {what} for {service}", e.by), &e.reason)
         }
         Event::Guided(change) => format!("{service}: {}", super::guided(change)?),

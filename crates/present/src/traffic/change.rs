@@ -1,4 +1,4 @@
-//! Decides which steps lead from the current state to the requested one. It sends nothing.
+//! Decides which steps reach the requested state in a cluster below version 19. It sends nothing.
 //!
 //! A state that is already reached needs no steps, which makes the commands safe to repeat. Steps
 //! are ordered so that traffic goes straight to its target.
@@ -19,7 +19,7 @@ const DEFAULT_DURATION: Duration = Duration::from_secs(24 * 3600);
 /// Duration of the pin of [`Step::Return`]. It matters only if the command dies before clearing it.
 pub const RETURN_PIN: Duration = Duration::from_secs(10);
 /// Start of the reason of a failover's drains.
-pub const FAILOVER_REASON: &str = "manual failover to pool ";
+pub const FAILOVER_REASON: &str = holdfast_failover::overrides::FAILOVER_REASON;
 /// Most endpoints whose problems an error names.
 const MAX_NAMED: usize = 3;
 
@@ -38,8 +38,8 @@ pub enum Step {
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Clear(pb::Override { id, order, actor, reason, .. }) => {
-                let order = humanize::order(order.as_ref());
+            Self::Clear(ended @ pb::Override { id, actor, reason, .. }) => {
+                let order = humanize::stored_override(ended);
                 write!(f, "clear override {id} ({order}, by {actor}: {reason})")
             }
             Self::Unpin(plan) => {

@@ -1,4 +1,6 @@
 //! Takes the steps of a change, and verifies that traffic went where the user asked.
+//!
+//! This is only the fallback for clusters below version 19, which lack `MoveTraffic`. It is not atomic.
 
 use std::time::Duration;
 
@@ -100,6 +102,8 @@ pub async fn execute<T: Transport>(
 }
 
 /// Returns the note for an approver whose request is one step of a failover.
+///
+/// A `MoveTraffic` request gets none, because it carries the user's own reason.
 pub fn further_steps(request: &pb::ApprovalRequest) -> Option<&'static str> {
     let note = "This request is one step of a failover, and further steps may follow. If so, \
                 traffic reaches the named pool only after the requester repeats the failover, and \

@@ -13,6 +13,16 @@ pub struct DnsChange {
     pub after: Vec<String>,
 }
 
+impl From<pb::AnswerChange> for DnsChange {
+    fn from(change: pb::AnswerChange) -> Self {
+        Self {
+            name: change.name,
+            before: change.now.unwrap_or_default().records,
+            after: change.then.unwrap_or_default().records,
+        }
+    }
+}
+
 /// Derives the records from the endpoints that will serve.
 pub fn derived(now: &Situation, change: &Change) -> DnsChange {
     let cleared = change.cleared();

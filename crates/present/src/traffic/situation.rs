@@ -25,7 +25,7 @@ impl Purpose {
 }
 
 /// A service with its health, its overrides, and what plans and maintenance windows do to it.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Situation {
     pub spec: Service,
     pub status: pb::ServiceStatus,
@@ -109,11 +109,20 @@ impl Situation {
         self.overrides.iter().filter(|one| matches!(order(one), Some(Order::Pin(_))))
     }
 
+    /// What each override drains. A failover also drains the pools that rank before its target.
     pub fn drains(&self) -> impl Iterator<Item = (&pb::Override, Scope)> {
-        self.overrides.iter().filter_map(|one| match order(one)? {
-            Order::Drain(scope) => Some((one, Scope::from_proto(scope)?)),
-            _ => None,
-        })
+        let mut drains = Vec::new();
+        for one in &self.overrides {
+            let Some(Order::Drain(scope)) = order(one) else { continue };
+            let Some(own) = Scope::from_proto(scope) else { continue };
+            if let Some(target) = one.target.as_ref().and_then(|name| self.pool(name)) {
+                let ahead = self.spec.pools.iter().filter(|pool| pool.priority < target.priority);
+                let scopes = ahead.map(|pool| Scope::Pool(pool.name.clone()));
+                drains.extend(scopes.filter(|scope| *scope != own).map(|scope| (one, scope)));
+            }
+            drains.push((one, own));
+        }
+        drains.into_iter()
     }
 
     pub fn drains_for(&self, purpose: Purpose) -> impl Iterator<Item = (&pb::Override, Scope)> {

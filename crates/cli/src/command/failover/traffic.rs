@@ -1,25 +1,25 @@
 //! `holdfast failover`, `failback`, `drain` and `undrain`: move traffic by hand.
 //!
 //! ```text
-//! situation (read) ─▶ change (decide) ─▶ preview ─▶ confirm ─▶ lower the TTL ─▶ execute ─▶ report
+//! dry run ─▶ confirm ─▶ lower the TTL ─▶ one write ─▶ wait for a switchover ─▶ report
 //! ```
 //!
-//! A failover drains pools instead of pinning one. A pinned pool is served even when it is down,
-//! whereas a drained pool is served again as soon as nothing else is healthy. An exclusive service
-//! moves by a switchover.
+//! The agent decides what changes. The service is read only to resolve names and word the report.
 
-mod execute;
-mod preview;
+mod fallback;
 mod report;
+mod request;
 mod situation;
 mod target;
 
 use std::time::Duration;
 
-use holdfast_present::traffic::{self, Change, Situation, Step};
+use holdfast_present::traffic::{Description, Situation};
 use holdfast_types::{PoolName, ServiceId};
 
+use self::request::Request;
 use self::target::Target;
+use super::switchover::await_writer;
 use crate::client::Client;
 use crate::command::recovery::safety::Overriding;
 use crate::command::zones::dns::ttl;
@@ -29,12 +29,15 @@ use crate::session::{Outcome, Session};
 
 pub(crate) use holdfast_present::traffic::FAILOVER_REASON;
 
+/// Longest wait for a new writer. The switchover itself continues afterwards.
+const SWITCHOVER_WAIT: Duration = Duration::from_secs(300);
+
 /// Commands that move traffic.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Args {
     /// Move a service's traffic to another healthy pool.
     ///
-    /// This drains the current pool for a limited time, so automatic failover keeps working: if the
+    /// This prefers the new pool for a limited time, so automatic failover keeps working: if the
     /// new pool fails, the old one serves again. An exclusive service, such as a database, gets a
     /// switchover, which does not expire.
     Failover(FailoverArgs),
@@ -122,79 +125,103 @@ impl Args {
             | Self::Undrain(UndrainArgs { common, .. }) => common,
         }
     }
-
-    fn change(&self, now: &Situation) -> Result<Change, Failure> {
-        let change = match self {
-            Self::Failover(args) => traffic::failover(now, args.to.as_ref(), args.lasting),
-            Self::Failback(_) => traffic::failback(now),
-            Self::Drain(args) => traffic::drain(now, args.target.resolve(&now.spec)?, args.lasting),
-            Self::Undrain(args) => {
-                let target = args.target.as_ref().map(|target| target.resolve(&now.spec));
-                traffic::undrain(now, target.transpose()?)
-            }
-        };
-        Ok(change?)
-    }
 }
 
 /// Runs one of the four commands.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let (client, common) = (session.client()?, args.common());
+    let client = session.client()?;
+    let common = args.common();
     let reason = common.reason.as_deref().unwrap_or_default();
     if matches!(args, Args::Drain(_)) && reason.starts_with(FAILOVER_REASON) {
         let message = format!("a reason that starts with {FAILOVER_REASON:?} marks a failover");
         return Err(Failure::usage(message).next("use holdfast failover, or reword --reason"));
     }
-    let before = situation::read(&client, &common.service).await?;
+    let mut before = situation::read(&client, &common.service).await?;
     if common.lower_ttl && before.spec.dns.external {
         let message = format!("{} is external, so Holdfast does not serve its TTL", common.service);
         return Err(Failure::usage(message).next("lower it at your provider, and drop --lower-ttl"));
     }
-    let change = args.change(&before)?;
-    if change.steps.is_empty() {
-        traffic::verify(&before, &change)?;
-        return session.finish(&report::outcome(&before, &before, &change, &[], common.dry_run));
-    }
-    let dns = preview::dns_changes(&client, &before, &change, common).await?;
-    let preview = report::preview(&before, &change, &dns, common.lower_ttl);
+    let mut request = Request::new(args, &before.spec)?;
+    let Some(dry_run) = request.dry_run(&client).await? else {
+        return Box::pin(fallback::run(args, session, &client, before)).await;
+    };
+    let id = &common.service;
+    let mut change = Description::of(id, &dry_run)?;
     if common.dry_run {
-        let printed = session.finish(&preview);
-        traffic::predict(&before, &change)?;
-        return printed;
+        return session.finish(&match dry_run.changed {
+            true => report::preview(&before, &change, common.lower_ttl),
+            false => report::outcome(&before, &before, &change, true),
+        });
     }
-    session.out.aside(&preview);
-    // As with `override set` and `switchover`, scripts need --yes only to interrupt writes.
-    if change.steps.iter().any(|step| matches!(step, Step::Switchover(_))) {
+    request.message.goal = dry_run.goal;
+    if dry_run.changed {
+        confirm(session, &before, &change, common)?;
+        if common.lower_ttl {
+            before = Box::pin(after_old_ttl(&client, common, &before, &change)).await?;
+        }
+        if common.lower_ttl || session.terminal {
+            check_as_confirmed(&client, &request, common, &change).await?;
+        }
+    }
+    // Whether an override lasts as long as requested depends on the time of the write.
+    if dry_run.changed || request.message.lasting_ms.is_some() {
+        let response = request.send(&client).await?;
+        // The response to a retry has no effects.
+        change = Description::of(id, &response).unwrap_or(change);
+    }
+    if let Some(pool) = change.awaited_writer(&before) {
+        await_writer(&client, id, pool.as_str(), SWITCHOVER_WAIT).await?;
+    }
+    session.finish(&match situation::read(&client, id).await {
+        Ok(after) => report::outcome(&before, &after, &change, false),
+        Err(_) => report::accepted(&before, &change),
+    })
+}
+
+/// Shows the preview, and asks on a terminal. Scripts need `--yes` only to interrupt writes.
+fn confirm(
+    session: &Session,
+    now: &Situation,
+    change: &Description,
+    common: &Common,
+) -> Result<(), Failure> {
+    session.out.aside(&report::preview(now, change, common.lower_ttl));
+    if change.switchover.is_some() {
         session.confirm(&format!("{}, which interrupts writes", change.action))?;
     } else if session.terminal {
         session.confirm(&change.action)?;
     }
-    let (before, change) = match common.lower_ttl {
-        true => Box::pin(after_old_ttl(&client, args, &before, &change)).await?,
-        false => (before, change),
-    };
-    let after = execute::run(&client, &before, &change, common).await?;
-    session.finish(&report::outcome(&before, &after, &change, &dns, false))
+    Ok(())
 }
 
-/// Waits out the old TTL, and decides the change again. Errors: it is no longer the confirmed one.
+/// Waits out the old TTL, and reads the service again.
 async fn after_old_ttl(
     client: &Client,
-    args: &Args,
+    common: &Common,
     before: &Situation,
-    confirmed: &Change,
-) -> Result<(Situation, Change), Failure> {
-    let common = args.common();
-    let reason = common.reason.as_deref().unwrap_or(&confirmed.action);
+    change: &Description,
+) -> Result<Situation, Failure> {
+    let reason = common.reason.as_deref().unwrap_or(&change.action);
     ttl::lower_for_cutover(client, &before.spec, reason).await?;
-    client.begin_again();
-    let now = situation::read(client, &common.service).await?;
-    let change = args.change(&now)?;
-    if change.goal != confirmed.goal {
-        let (id, action) = (&common.service, &confirmed.action);
-        let message = format!("did not {action}: the service changed during the wait");
-        return Err(Failure::error(message).next(format!("holdfast status {id}")));
-    }
-    client.begin_again();
-    Ok((now, change))
+    situation::read(client, &common.service).await
+}
+
+/// Repeats the dry run after a wait. Errors: the request would now do what nobody has confirmed.
+async fn check_as_confirmed(
+    client: &Client,
+    request: &Request,
+    common: &Common,
+    confirmed: &Description,
+) -> Result<(), Failure> {
+    let dry_run = request.dry_run(client).await?.unwrap_or_default();
+    let now = Description::of(&common.service, &dry_run)?;
+    let is_covered = now.goal == confirmed.goal
+        && now.ended.iter().all(|id| confirmed.ended.contains(id))
+        && (now.switchover.is_none() || now.switchover == confirmed.switchover);
+    if is_covered { Ok(()) } else { Err(changed_meanwhile(common, confirmed)) }
+}
+
+fn changed_meanwhile(common: &Common, confirmed: &Description) -> Failure {
+    Failure::error(format!("did not {}: the service changed during the wait", confirmed.action))
+        .next(format!("holdfast status {}", common.service))
 }

@@ -3,6 +3,7 @@
 //! The cluster carries a run out, so a command that ends or loses its agent changes nothing about it.
 
 pub(crate) mod check;
+mod evacuation;
 mod list;
 mod render;
 pub(crate) mod start;
@@ -15,6 +16,7 @@ use std::str::FromStr;
 use holdfast_types::{PoolName, ResourceName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 
+pub(crate) use self::evacuation::evacuate;
 pub(crate) use self::render::open_lines;
 pub(crate) use self::start::{StartArgs, start};
 use self::wait::follow;

@@ -1,6 +1,6 @@
 //! What the traffic commands print: the preview, and the result with its expiry and its undo.
 
-use holdfast_present::traffic::{Change, DnsChange, Goal, Purpose, Scope, Situation, Step};
+use holdfast_present::traffic::{Description, DnsChange, Goal, Purpose, Scope, Situation};
 use holdfast_types::PoolName;
 use holdfast_types::spec::{Mode, Policy};
 use holdfast_wire::pb::v1 as pb;
@@ -13,26 +13,20 @@ use crate::{clock, humanize};
 const MAX_NAMED: usize = 5;
 
 /// The steps and the DNS change, before anything is sent.
-pub(super) fn preview(
-    now: &Situation,
-    change: &Change,
-    dns: &[DnsChange],
-    lowers_ttl: bool,
-) -> Page {
+pub(super) fn preview(now: &Situation, change: &Description, lowers_ttl: bool) -> Page {
     let records = |records: &[String]| match records {
         [] => "SERVFAIL".into(),
         records => humanize::first(records, MAX_NAMED).into(),
     };
     let mut table = Table::new(["NAME", "BEFORE", "AFTER"]);
-    for DnsChange { name, before, after } in dns {
+    for DnsChange { name, before, after } in &change.dns {
         let name = if now.spec.dns.is_nameless() { now.spec.id.to_string() } else { name.clone() };
         table.row([name.into(), records(before), records(after)]);
     }
     let steps: String = change.steps.iter().map(|step| format!("\n  - {step}")).collect();
     let wait =
         if lowers_ttl { "\n  - lower the TTL, and wait until the old one has expired" } else { "" };
-    let page =
-        Page::line(data(now, change, dns, true), format!("To {}:{wait}{steps}", change.action));
+    let page = Page::line(data(now, change, true), format!("To {}:{wait}{steps}", change.action));
     if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) }
 }
 
@@ -40,35 +34,41 @@ pub(super) fn preview(
 pub(super) fn outcome(
     before: &Situation,
     after: &Situation,
-    change: &Change,
-    dns: &[DnsChange],
+    change: &Description,
     is_dry_run: bool,
 ) -> Page {
     let mut lines = vec![headline(before, after, change)];
     let expiring = expiring(after, &change.goal);
     lines.extend(expiring.map(|one| expiry(before, after, &change.goal, one)));
     lines.extend(safety(after, &change.goal));
-    lines.extend(caching(before).filter(|_| !dns.is_empty()));
+    lines.extend(caching(before).filter(|_| !change.dns.is_empty()));
     let undo = undo(before, change);
     lines.extend(undo.iter().map(|command| format!("undo: {command}")));
-    let mut data = data(before, change, dns, is_dry_run);
+    let mut data = data(before, change, is_dry_run);
     data["active"] = json!(after.current().map(|pool| pool.name.as_str()));
     data["expires_at_ms"] = json!(expiring.map(|one| one.expires_at_ms));
     data["undo"] = json!(undo);
     Page::line(data, lines.join("\n")).warnings(remaining(after, &change.goal))
 }
 
-fn data(before: &Situation, change: &Change, dns: &[DnsChange], is_dry_run: bool) -> Value {
+/// A change that was made, if the service cannot be read afterwards.
+pub(super) fn accepted(before: &Situation, change: &Description) -> Page {
+    let text = format!("The cluster accepted the request to {}.", change.action);
+    let warning = format!("the result could not be read (holdfast status {})", before.spec.id);
+    Page::line(data(before, change, false), text).warnings([warning])
+}
+
+fn data(before: &Situation, change: &Description, is_dry_run: bool) -> Value {
     json!({
         "service": before.spec.id.to_string(),
         "dry_run": is_dry_run,
         "changed": !change.steps.is_empty(),
-        "steps": change.steps.iter().map(ToString::to_string).collect::<Vec<_>>(),
-        "dns": dns,
+        "steps": change.steps,
+        "dns": change.dns,
     })
 }
 
-fn headline(before: &Situation, after: &Situation, change: &Change) -> String {
+fn headline(before: &Situation, after: &Situation, change: &Description) -> String {
     let (id, is_done) = (&after.spec.id, change.steps.is_empty());
     let answer = humanize::selection(after.status.selection.as_ref());
     let from = |to| before.current().map(|pool| &pool.name).filter(|from| *from != to);
@@ -105,7 +105,8 @@ fn expiring<'a>(now: &'a Situation, goal: &Goal) -> Option<&'a pb::Override> {
             let ahead = now.spec.pools.iter().filter(|pool| pool.priority < target.priority);
             let scopes = ahead.map(|pool| Scope::Pool(pool.name.clone()));
             let drains = scopes.filter_map(|scope| now.drain_of(&scope, Purpose::Failover));
-            drains.min_by_key(|one| one.expires_at_ms)
+            let failover = now.overrides.iter().find(|one| one.target.is_some());
+            failover.or_else(|| drains.min_by_key(|one| one.expires_at_ms))
         }
         Goal::Failover(_) | Goal::Failback(_) | Goal::Undrain(_) => None,
     }
@@ -194,7 +195,7 @@ fn remaining(now: &Situation, goal: &Goal) -> Vec<String> {
     unhealthy.take(MAX_NAMED).chain(windows).chain(away).collect()
 }
 
-fn undo(before: &Situation, change: &Change) -> Option<String> {
+fn undo(before: &Situation, change: &Description) -> Option<String> {
     let id = &before.spec.id;
     let from = |to: &PoolName| {
         before.current().filter(|from| from.name != *to && Some(*from) != before.preferred())
@@ -206,10 +207,8 @@ fn undo(before: &Situation, change: &Change) -> Option<String> {
         Goal::Failover(to) => Some(back(to).unwrap_or_else(failback)),
         Goal::Failback(to) => back(to),
         Goal::Drain(scope) => {
-            let switched = change.steps.iter().find_map(|step| match step {
-                Step::Switchover(to) => Some(format!(" && {}", back(to).unwrap_or_else(failback))),
-                _ => None,
-            });
+            let switched = change.switchover.as_ref();
+            let switched = switched.map(|to| format!(" && {}", back(to).unwrap_or_else(failback)));
             Some(format!(
                 "holdfast undrain {id} {}{}",
                 scope.argument(),
@@ -217,10 +216,12 @@ fn undo(before: &Situation, change: &Change) -> Option<String> {
             ))
         }
         Goal::Undrain(_) => {
-            let cleared = change.cleared();
-            let scopes = before.drains().filter(|(one, _)| cleared.contains(&one.id));
+            let scopes = before.drains().filter(|(one, _)| change.ended.contains(&one.id));
             let mut commands: Vec<String> = scopes
-                .map(|(_, scope)| format!("holdfast drain {id} {}", scope.argument()))
+                .map(|(one, scope)| match &one.target {
+                    Some(pool) => format!("holdfast failover {id} --to {pool}"),
+                    None => format!("holdfast drain {id} {}", scope.argument()),
+                })
                 .collect();
             commands.dedup();
             (!commands.is_empty()).then(|| commands.join(" && "))

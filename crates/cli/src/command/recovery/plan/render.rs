@@ -1,6 +1,6 @@
 //! Renders run lists, the steps of a run, and dry-run results.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::wording::reworded;
@@ -77,11 +77,28 @@ pub(super) fn brief(answer: &pb::GetRunResponse) -> Page {
         ("drill", run.drill.clone()),
         ("against", run.override_rules.join(", ")),
     ];
-    let moves = moves(&answer.services).into_iter().map(|text| ("services", text));
+    let staying = answer.remaining.iter().map(|one| &one.service).chain(&answer.left_out).collect();
+    let moves = moves(&answer.services, &staying).into_iter().map(|text| ("services", text));
     let facts = facts.into_iter().chain(moves).chain([("next", reworded(&run.next_step))]);
     let facts = facts.filter(|(_, text)| !text.is_empty()).map(fact);
     let lines: Vec<String> = [headline(&run)].into_iter().chain(facts).collect();
-    Page::line(json::of(answer), lines.join("\n")).warnings(left_out(&answer.left_out))
+    let page = Page::line(json::of(answer), lines.join("\n"));
+    match answer.remaining.as_slice() {
+        [] => page.warnings(left_out(&answer.left_out, &answer.services)),
+        services => page.warnings(remaining(services)),
+    }
+}
+
+/// Returns a warning for each reason for which services are still in an evacuated region.
+fn remaining(services: &[pb::RemainingService]) -> Vec<String> {
+    let mut by_reason: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for one in services {
+        by_reason.entry(&one.reason).or_default().push(&one.service);
+    }
+    let warnings = by_reason.iter().map(|(reason, names)| {
+        format!("still in the region: {} ({})", humanize::first(names, MOST_NAMED), shown(reason))
+    });
+    warnings.collect()
 }
 
 /// Returns a run with its steps; in the wide format also with each service.
@@ -119,13 +136,23 @@ pub(super) fn preview(answer: &pb::PreviewRunResponse) -> Page {
             Cell::toned(humanize::dash(&reworded(&step.problem)), tone),
         ]);
     }
-    let moves = moves(&answer.services).into_iter().map(|text| fact(("services", text)));
+    let staying: BTreeSet<&String> = answer.left_out.iter().collect();
+    let moves = moves(&answer.services, &staying).into_iter().map(|text| fact(("services", text)));
     let lines: Vec<String> =
         [format!("dry run of {}", answer.plan)].into_iter().chain(moves).collect();
     let held = answer.steps.iter().find(|step| !step.problem.is_empty());
     let held =
         held.map(|step| format!("step {} of wave {} would hold the run now", step.name, step.wave));
-    let warnings = held.into_iter().chain(left_out(&answer.left_out));
+    // Only an evacuation leaves some of its own services behind, and then it does not wait.
+    let stuck = answer.services.iter().map(|one| &one.service).filter(|id| staying.contains(id));
+    let stuck: Vec<&str> = stuck.map(String::as_str).collect();
+    let stuck = (!stuck.is_empty()).then(|| {
+        format!(
+            "these services would stay until they can move: {}",
+            humanize::first(&stuck, MOST_NAMED)
+        )
+    });
+    let warnings = stuck.or(held).into_iter().chain(left_out(&answer.left_out, &answer.services));
     Page::line(json::of(answer), lines.join("\n")).table(table).warnings(warnings)
 }
 
@@ -166,9 +193,9 @@ fn time(run: &pb::RunStatus) -> String {
 }
 
 /// Returns a text for each way that services take, such as `eu -> us: cart, shop`.
-fn moves(services: &[pb::RunService]) -> Vec<String> {
+fn moves(services: &[pb::RunService], staying: &BTreeSet<&String>) -> Vec<String> {
     let mut ways: BTreeMap<String, Vec<&str>> = BTreeMap::new();
-    for one in services {
+    for one in services.iter().filter(|one| !staying.contains(&one.service)) {
         let manner = if one.ungraceful { " (ungraceful)" } else { "" };
         let way = format!("{} -> {}{manner}", humanize::dash(&one.from.join(",")), one.to);
         ways.entry(way).or_default().push(&one.service);
@@ -195,8 +222,12 @@ fn services(services: &[pb::RunService]) -> Table {
     table
 }
 
-fn left_out(services: &[String]) -> Option<String> {
-    let names = humanize::first(services, MOST_NAMED);
+/// Returns the warning about the services that a run never tries to move.
+fn left_out(all: &[String], targets: &[pb::RunService]) -> Option<String> {
+    let tried: BTreeSet<&str> = targets.iter().map(|one| one.service.as_str()).collect();
+    let services: Vec<&str> =
+        all.iter().map(String::as_str).filter(|id| !tried.contains(id)).collect();
+    let names = humanize::first(&services, MOST_NAMED);
     let why = "they have no pool to go to, or are exclusive and need a plan of their own";
     (!services.is_empty()).then(|| format!("these services stay in the region: {names}; {why}"))
 }

@@ -17,21 +17,21 @@ use crate::stale_reads::read;
 pub(crate) struct StartArgs {
     /// Reason for the run, recorded in the audit log.
     #[arg(long, required_unless_present = "dry_run", value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
-    reason: Option<String>,
+    pub(super) reason: Option<String>,
     /// Ticket reference, such as OPS-1234; it is added to the reason.
     #[arg(long, default_value = "", value_name = "TEXT", hide_default_value = true)]
-    ticket: String,
+    pub(super) ticket: String,
     /// Treat the old site as unreachable, regardless of its health status.
     #[arg(long)]
-    ungraceful: bool,
+    pub(super) ungraceful: bool,
     #[command(flatten)]
-    overriding: Overriding,
+    pub(super) overriding: Overriding,
     /// Print what each step would do now, without starting a run.
     #[arg(long)]
-    dry_run: bool,
+    pub(super) dry_run: bool,
     /// Print each step until the run finishes or needs an operator.
     #[arg(long, conflicts_with = "dry_run")]
-    wait: bool,
+    pub(super) wait: bool,
 }
 
 /// Starts a run. `what` completes "cannot …".

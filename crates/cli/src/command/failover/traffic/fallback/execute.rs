@@ -1,21 +1,16 @@
 //! Sends the steps of a change through the CLI's client.
 
-use std::time::Duration;
-
 use holdfast_present::traffic::{self, Change, Incomplete, Options, Situation, Transport};
 use holdfast_types::hash::Hash;
 use holdfast_types::logic_version::DURABLE_WRITERS;
 use holdfast_types::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 
-use super::{Common, situation};
 use crate::client::{Client, rpc};
 use crate::command::failover::switchover;
+use crate::command::failover::traffic::{Common, SWITCHOVER_WAIT, situation};
 use crate::failure::Failure;
 use crate::survey::knowing;
-
-/// Longest wait for a new writer. The switchover itself continues afterwards.
-const SWITCHOVER_WAIT: Duration = Duration::from_secs(300);
 
 /// Runs the steps, and returns the resulting state. A failure lists the steps that were completed.
 pub(super) async fn run(

@@ -10,9 +10,9 @@ use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use pb::order::Order;
 
-use super::Common;
 use crate::client::Client;
 use crate::command::failover::overrides;
+use crate::command::failover::traffic::Common;
 use crate::failure::Failure;
 
 /// Returns the names whose records would change. Errors: the cluster would refuse a step.
@@ -39,14 +39,8 @@ pub(super) async fn dns_changes(
             exact = Some(answer.changes);
         }
     }
-    let records = |answer: Option<pb::NameAnswer>| answer.unwrap_or_default().records;
-    let convert = |one: pb::AnswerChange| DnsChange {
-        name: one.name,
-        before: records(one.now),
-        after: records(one.then),
-    };
     let mut changes = match exact {
-        Some(changes) => changes.into_iter().map(convert).collect(),
+        Some(changes) => changes.into_iter().map(DnsChange::from).collect(),
         None => vec![derived(now, change)],
     };
     changes.retain(|one| one.before != one.after);

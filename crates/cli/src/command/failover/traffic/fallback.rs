@@ -1,0 +1,57 @@
+//! The traffic commands in a cluster below version 19, where the client plans and sends each write.
+
+mod execute;
+mod preview;
+
+use holdfast_present::traffic::{self, Change, Description, Situation};
+
+use super::{Args, after_old_ttl, changed_meanwhile, confirm, report};
+use crate::client::Client;
+use crate::failure::Failure;
+use crate::session::{Outcome, Session};
+
+pub(super) async fn run(
+    args: &Args,
+    session: &Session,
+    client: &Client,
+    mut before: Situation,
+) -> Outcome {
+    let common = args.common();
+    let mut change = plan(args, &before)?;
+    if change.steps.is_empty() {
+        traffic::verify(&before, &change)?;
+        let nothing = Description::of_steps(&change, Vec::new());
+        return session.finish(&report::outcome(&before, &before, &nothing, common.dry_run));
+    }
+    let dns = preview::dns_changes(client, &before, &change, common).await?;
+    let preview = Description::of_steps(&change, dns);
+    if common.dry_run {
+        let printed = session.finish(&report::preview(&before, &preview, common.lower_ttl));
+        traffic::predict(&before, &change)?;
+        return printed;
+    }
+    confirm(session, &before, &preview, common)?;
+    if common.lower_ttl {
+        before = Box::pin(after_old_ttl(client, common, &before, &preview)).await?;
+        change = plan(args, &before)?;
+        if change.goal != preview.goal {
+            return Err(changed_meanwhile(common, &preview));
+        }
+    }
+    let after = execute::run(client, &before, &change, common).await?;
+    let done = Description::of_steps(&change, preview.dns);
+    session.finish(&report::outcome(&before, &after, &done, false))
+}
+
+fn plan(args: &Args, now: &Situation) -> Result<Change, Failure> {
+    let change = match args {
+        Args::Failover(args) => traffic::failover(now, args.to.as_ref(), args.lasting),
+        Args::Failback(_) => traffic::failback(now),
+        Args::Drain(args) => traffic::drain(now, args.target.resolve(&now.spec)?, args.lasting),
+        Args::Undrain(args) => {
+            let target = args.target.as_ref().map(|target| target.resolve(&now.spec));
+            traffic::undrain(now, target.transpose()?)
+        }
+    };
+    Ok(change?)
+}

@@ -1,0 +1,120 @@
+//! A traffic change in the words that the CLI and the console show.
+
+use std::time::Duration;
+
+use holdfast_types::{PoolName, ServiceId};
+use holdfast_wire::pb::v1 as pb;
+use pb::traffic_goal::Goal as Requested;
+
+use super::{Change, DnsChange, Goal, Refusal, Scope, Situation, Step};
+use crate::humanize;
+
+/// The reason with which an agent refuses `MoveTraffic` below cluster version 19.
+pub const NEEDS_UPGRADE: &str = "NEEDS_UPGRADE";
+
+/// What a failover, failback, drain or undrain does.
+#[derive(Debug)]
+pub struct Description {
+    pub goal: Goal,
+    /// Completes "cannot …", such as `fail shop over to pool us`.
+    pub action: String,
+    /// One phrase for each effect; none if the goal is reached already.
+    pub steps: Vec<String>,
+    /// The ids of the overrides that end.
+    pub ended: Vec<u64>,
+    /// The pool to which the writer is switched over.
+    pub switchover: Option<PoolName>,
+    /// The names whose records change.
+    pub dns: Vec<DnsChange>,
+}
+
+impl Description {
+    /// Describes an agent's response. Errors: it lacks the goal or the effects.
+    pub fn of(id: &ServiceId, response: &pb::MoveTrafficResponse) -> Result<Self, Refusal> {
+        let (goal, effects) =
+            goal_of(response).zip(response.effects.as_ref()).ok_or_else(|| {
+                Refusal::blocked(format!("the agent did not describe the change of {id}"))
+                    .next("compare the versions: holdfast version, holdfast cluster status")
+            })?;
+        let action = match &goal {
+            Goal::Failover(pool) => format!("fail {id} over to pool {pool}"),
+            Goal::Failback(pool) => format!("fail {id} back to pool {pool}"),
+            Goal::Drain(scope) => format!("drain {scope} of {id}"),
+            Goal::Undrain(Some(scope)) => format!("undrain {scope} of {id}"),
+            Goal::Undrain(None) => format!("undrain all endpoints of {id}"),
+        };
+        let switchover = effects.switchover.as_ref().and_then(|pool| pool.parse().ok());
+        let first = effects.ended.iter().cloned().map(Step::Clear);
+        let first = first.chain(effects.ended_plan.clone().map(Step::Unpin));
+        let first = first.chain(switchover.clone().map(Step::Switchover));
+        let last = last_step(&goal, response.created.as_ref(), effects.skips_delays);
+        let dns = effects.answers.iter().cloned().map(DnsChange::from);
+        Ok(Self {
+            goal,
+            action,
+            steps: first.map(|step| step.to_string()).chain(last).collect(),
+            ended: effects.ended.iter().map(|ended| ended.id).collect(),
+            switchover,
+            dns: dns.filter(|name| name.before != name.after).collect(),
+        })
+    }
+
+    /// Describes the steps that the client takes in a cluster below version 19.
+    pub fn of_steps(change: &Change, dns: Vec<DnsChange>) -> Self {
+        let switchover = change.steps.iter().find_map(|step| match step {
+            Step::Switchover(pool) => Some(pool.clone()),
+            _ => None,
+        });
+        Self {
+            goal: change.goal.clone(),
+            action: change.action.clone(),
+            steps: change.steps.iter().map(ToString::to_string).collect(),
+            ended: change.cleared(),
+            switchover,
+            dns,
+        }
+    }
+
+    /// Returns the pool whose writer must accept writes before the change of an exclusive service
+    /// is complete. An earlier request may have begun that switchover.
+    pub fn awaited_writer(&self, before: &Situation) -> Option<PoolName> {
+        before.status.writer.as_ref()?;
+        match &self.goal {
+            Goal::Failover(pool) | Goal::Failback(pool) => Some(pool.clone()),
+            Goal::Drain(_) => {
+                self.switchover.clone().or_else(|| Some(before.next_writer()?.name.clone()))
+            }
+            Goal::Undrain(_) => None,
+        }
+    }
+}
+
+fn goal_of(response: &pb::MoveTrafficResponse) -> Option<Goal> {
+    let effects = response.effects.as_ref()?;
+    Some(match response.goal.as_ref()?.goal.as_ref()? {
+        Requested::Failover(_) | Requested::Failback(_) => {
+            let pool = effects.target.as_ref()?.parse().ok()?;
+            if effects.failback { Goal::Failback(pool) } else { Goal::Failover(pool) }
+        }
+        Requested::Drain(scope) => Goal::Drain(Scope::from_proto(scope)?),
+        Requested::Undrain(undrain) => {
+            Goal::Undrain(undrain.scope.as_ref().and_then(Scope::from_proto))
+        }
+    })
+}
+
+fn last_step(goal: &Goal, created: Option<&pb::Override>, skips_delays: bool) -> Option<String> {
+    let lasting_ms = created.map(|it| it.expires_at_ms.saturating_sub(it.set_at_ms));
+    match (goal, lasting_ms) {
+        (Goal::Drain(scope), Some(ms)) => {
+            Some(Step::Drain(scope.clone(), Duration::from_millis(ms)).to_string())
+        }
+        (Goal::Failover(pool), Some(ms)) => {
+            Some(format!("prefer pool {pool} for {}", humanize::duration(ms)))
+        }
+        (Goal::Failover(pool) | Goal::Failback(pool), None) if skips_delays => {
+            Some(Step::Return(pool.clone()).to_string())
+        }
+        _ => None,
+    }
+}
