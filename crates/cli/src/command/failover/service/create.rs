@@ -22,7 +22,7 @@ use crate::manifest::{self, Manifest};
 use crate::output::{self, Format};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::existing;
-use crate::survey::cluster_of;
+use crate::survey::{PATIENCE, cluster_of};
 
 /// The `confirm` gap of a new check, unless its interval is shorter.
 const CONFIRM: Duration = Duration::from_secs(1);
@@ -62,7 +62,8 @@ pub(crate) struct Args {
     /// Leave DNS to other name servers, so that no zone and no name is needed.
     #[arg(long)]
     external: bool,
-    /// Pool and its endpoints; repeatable, the preferred pool first. NAME@REGION also sets its region.
+    /// Pool and its endpoints; repeatable, the preferred pool first. NAME@REGION sets its region, which
+    /// defaults to NAME if the cluster has an agent in such a region.
     #[arg(long = "pool", required = true, value_name = "NAME=ADDRESS:PORT[,...]")]
     pools: Vec<PoolArg>,
     /// Health check: tcp, http[:PATH] or https[:PATH]. A TCP check misses a server that hangs or returns errors.
@@ -152,22 +153,30 @@ impl FromStr for CheckArg {
 
 /// Creates the service. Errors: a different service of this name exists.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let mut document = args.document(Defaults::Current)?;
+    let mut document = args.document(Defaults::Current, &[])?;
     if args.dry_run {
-        return match session.out.format {
-            Format::Json => export::print(session, &document, Language::Json),
-            _ => session.out.raw(&args.manifest(Defaults::Current)).map(|()| Exit::Success),
-        };
+        return Box::pin(print_manifest(args, session)).await;
     }
     let mut client = session.client()?;
     let stored = existing(super::get(&client, &args.service, false).await)?;
-    let revision = stored.and_then(|answer| answer.service).map(|entry| entry.revision);
+    let stored = stored.and_then(|answer| answer.service);
+    let revision = stored.as_ref().map(|entry| entry.revision);
     let owner = apply::client_for(&client, &document, &[]);
     if revision.is_some() {
-        document = matching_document(args, &mut client, session).await?;
-    } else if cluster_of(&owner, false).await?.value.logic_version < FAILURE_RATIO {
-        output::note("note: failover.max_failure_percent is omitted until the cluster is upgraded");
-        document = args.document(Defaults::WithoutFailureRatio)?;
+        // The cluster may have had other regions when the service was created.
+        let pools = stored.iter().filter_map(|entry| entry.spec.as_ref()).flat_map(|it| &it.pools);
+        let regions: Vec<_> =
+            pools.filter_map(|it| it.region.clone().filter(|region| *region == it.name)).collect();
+        document = matching_document(args, &regions, &mut client, session).await?;
+    } else {
+        let mut defaults = Defaults::Current;
+        if cluster_of(&owner, false).await?.value.logic_version < FAILURE_RATIO {
+            output::note(
+                "note: failover.max_failure_percent is omitted until the cluster is upgraded",
+            );
+            defaults = Defaults::WithoutFailureRatio;
+        }
+        document = args.document(defaults, &cluster_regions(&client).await?)?;
     }
     let client = args.note.on(client.apart()).await?;
     // Revision 0 only creates, so a concurrent change is never overwritten.
@@ -179,15 +188,42 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     Ok(exit)
 }
 
+/// Returns the regions of the cluster's agents.
+async fn cluster_regions(client: &Client) -> Result<Vec<String>, Failure> {
+    let cluster = cluster_of(&client.apart().of_all_groups().about(None), false).await?.value;
+    Ok(cluster.members.into_iter().map(|member| member.region).collect())
+}
+
+/// Prints the manifest, even if no cluster can be reached.
+async fn print_manifest(args: &Args, session: &Session) -> Outcome {
+    let mut regions = Vec::new();
+    if args.pools.iter().any(|pool| pool.region.is_none()) {
+        let lookup = async { cluster_regions(&session.client()?).await };
+        match tokio::time::timeout(PATIENCE, lookup).await {
+            Ok(Ok(found)) => regions = found,
+            _ => output::note(
+                "note: the cluster's regions are unknown; write NAME@REGION to set one",
+            ),
+        }
+    }
+    match session.out.format {
+        Format::Json => {
+            export::print(session, &args.document(Defaults::Current, &regions)?, Language::Json)
+        }
+        _ => session.out.raw(&args.manifest(Defaults::Current, &regions)).map(|()| Exit::Success),
+    }
+}
+
 /// Returns the variant that equals the stored service, so that the command stays repeatable across upgrades.
 async fn matching_document(
     args: &Args,
+    regions: &[String],
     client: &mut Client,
     session: &Session,
 ) -> Result<Manifest, Failure> {
     let mut differences = Vec::new();
     for defaults in [Defaults::Current, Defaults::WithoutFailureRatio, Defaults::Legacy] {
-        let document = args.document(defaults)?;
+        let document = args.document(defaults, regions)?;
         let (page, differs) = diff::compared(client, std::slice::from_ref(&document)).await?;
         if differs {
             differences.push(page);
@@ -233,12 +269,14 @@ fn parsed(id: &ServiceId, text: &str) -> Result<Manifest, Failure> {
 }
 
 impl Args {
-    fn document(&self, defaults: Defaults) -> Result<Manifest, Failure> {
-        parsed(&self.service, &self.manifest(defaults))
+    fn document(&self, defaults: Defaults, regions: &[String]) -> Result<Manifest, Failure> {
+        parsed(&self.service, &self.manifest(defaults, regions))
     }
 
     /// The manifest in YAML, without the keys that keep their defaults.
-    fn manifest(&self, defaults: Defaults) -> String {
+    ///
+    /// A pool that is named after one of `regions` is in that region, unless it names another.
+    fn manifest(&self, defaults: Defaults, regions: &[String]) -> String {
         let mut lines = vec!["apiVersion: holdfast/v1".to_owned(), "kind: Service".to_owned()];
         let name = quoted(self.service.name());
         let labels = self.labels.iter().map(|(key, it)| format!("{}: {}", quoted(key), quoted(it)));
@@ -257,7 +295,9 @@ impl Args {
         lines.push(format!("spec:\n  dns: {{ {dns}{ttl} }}\n  pools:"));
         for PoolArg { name, region, addresses } in &self.pools {
             lines.push(format!("    - name: {}", quoted(name.as_str())));
-            lines.extend(region.iter().map(|it| format!("      region: {}", quoted(it.as_str()))));
+            let implied = regions.iter().map(String::as_str).find(|it| *it == name.as_str());
+            let region = region.as_ref().map(RegionName::as_str).or(implied);
+            lines.extend(region.map(|it| format!("      region: {}", quoted(it))));
             lines.push("      endpoints:".to_owned());
             lines.extend(addresses.iter().zip(1..).map(|(address, number)| {
                 let (name, address) = (quoted(&format!("{name}-{number}")), quoted(address));
@@ -325,13 +365,14 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_has_a_region_only_if_one_is_given() {
-        let line = "create shop --dns shop.test --pool main@eu=192.0.2.1:80 --pool us=192.0.2.2:80";
+    fn a_pool_gets_the_given_region_or_the_one_that_it_is_named_after() {
+        let line = "create shop --dns shop.test --pool ap@eu=192.0.2.1:80 --pool us=192.0.2.2:80 \
+                    --pool spare=192.0.2.3:80";
         let Line { args } = Line::parse_from(line.split_whitespace());
-        let pools = manifest::sample::service(&args.manifest(Defaults::Current)).pools;
-        assert_eq!(pools[0].name.as_str(), "main");
-        assert_eq!(pools[0].region.as_ref().map(RegionName::as_str), Some("eu"));
-        assert_eq!(pools[1].region, None);
+        let known = ["ap", "us"].map(String::from);
+        let pools = manifest::sample::service(&args.manifest(Defaults::Current, &known)).pools;
+        let regions = pools.iter().map(|pool| pool.region.as_ref().map(RegionName::as_str));
+        assert_eq!(Vec::from_iter(regions), [Some("eu"), Some("us"), None]);
         for pool in ["main@", "@eu", "main@eu@us"] {
             assert!(format!("{pool}=192.0.2.1:80").parse::<PoolArg>().is_err(), "{pool}");
         }
@@ -339,7 +380,7 @@ mod tests {
 
     fn manifest_with(options: &str, defaults: Defaults) -> String {
         let line = format!("create shop --pool eu=192.0.2.1:80 {options}");
-        Line::parse_from(line.split_whitespace()).args.manifest(defaults)
+        Line::parse_from(line.split_whitespace()).args.manifest(defaults, &[])
     }
 
     fn check_with(options: &str) -> Check {
