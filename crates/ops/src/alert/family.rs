@@ -90,6 +90,8 @@ pub enum AlertFamily {
     ObserverSilent,
     /// An override that lasted for long ends soon.
     OverrideEnds,
+    /// The answer of a service cannot follow one of its overrides.
+    OverrideUnmet,
     /// So many endpoints are down that they stay in their answers.
     PanicThreshold,
     /// A pause that lasted for long ends soon.
@@ -136,7 +138,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 51] = [
+    pub const ALL: [Self; 52] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::ApprovalPending,
@@ -167,6 +169,7 @@ impl AlertFamily {
         Self::ObjectiveUnmeasured,
         Self::ObserverSilent,
         Self::OverrideEnds,
+        Self::OverrideUnmet,
         Self::PanicThreshold,
         Self::PauseEnds,
         Self::PlanNotReady,
@@ -261,6 +264,7 @@ impl AlertFamily {
             Self::ObjectiveUnmeasured => "ObjectiveUnmeasured",
             Self::ObserverSilent => "ObserverSilent",
             Self::OverrideEnds => "OverrideEnds",
+            Self::OverrideUnmet => "OverrideUnmet",
             Self::PanicThreshold => "PanicThreshold",
             Self::PauseEnds => "PauseEnds",
             Self::PlanNotReady => "PlanNotReady",
@@ -317,6 +321,7 @@ impl AlertFamily {
             Self::ObjectiveUnmeasured => "docs/runbooks/objective-unmeasured.md",
             Self::ObserverSilent => "docs/runbooks/observer-silent.md",
             Self::OverrideEnds => "docs/runbooks/override-ends.md",
+            Self::OverrideUnmet => "docs/runbooks/override-unmet.md",
             Self::PanicThreshold => "docs/runbooks/panic-threshold.md",
             Self::PauseEnds => "docs/runbooks/pause-ends.md",
             Self::PlanNotReady => "docs/runbooks/plan-not-ready.md",
@@ -363,6 +368,7 @@ impl AlertFamily {
             | Self::FailoverBlocked
             | Self::ObjectiveUnmeasured
             | Self::OverrideEnds
+            | Self::OverrideUnmet
             | Self::PoolDown
             | Self::RedundancyLost
             | Self::ServiceDegraded
@@ -428,6 +434,7 @@ impl AlertFamily {
             Self::DrillRunning => Severity::Info,
             Self::CheckUnjudged
             | Self::FailedOver
+            | Self::OverrideUnmet
             | Self::PlanNotReady
             | Self::RedundancyLost
             | Self::ServiceDegraded => outage.milder(),

@@ -7,6 +7,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::BlockReason;
+use holdfast_failover::intent::{Intent, IntentEffect};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
@@ -17,8 +18,11 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
-use crate::rule_against_move;
+use super::summary::{OverrideState, OverrideSummary, RecordReader, why_blocked};
 use crate::view::View;
+
+/// Most unmet overrides that an alert names.
+const MAX_UNMET: usize = 3;
 
 /// Meaning of an alert, with the next step.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -183,6 +187,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ObjectiveUnmeasured) => format!("SLO {part} of {service} is receiving no data"),
         Some(F::ObserverSilent) => format!("agent {subject} is not reporting"),
         Some(F::OverrideEnds) => format!("override {part} of {service} expires soon"),
+        Some(F::OverrideUnmet) => what_is_unmet(view, key, service),
         Some(F::PanicThreshold) => "panic threshold reached: DNS keeps all endpoints".into(),
         Some(F::PauseEnds) => match subject.split_once(':') {
             Some((kind, name)) => format!("the pause of {kind} {name} expires soon"),
@@ -242,7 +247,10 @@ fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> S
         return format!("{what}: IPv4 clients {ipv4}, and IPv6 clients {ipv6}");
     }
     let serving = serving.filter(|serving| serving.as_str() != pool);
-    let other = serving.map(|other| format!(", and clients go to pool {other}"));
+    let other = serving.map(|other| match override_on(view, key, IntentEffect::Prefer, pool) {
+        Some(record) => format!(", and clients go to pool {other}, although {record}"),
+        None => format!(", and clients go to pool {other}"),
+    });
     format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
 }
 
@@ -290,7 +298,8 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     if let Some(outage) = writer_of(view, key).and_then(|it| it.outage.as_ref()) {
         return format!("{service} is not accepting writes, because {}", outage.cause);
     }
-    let why = key.service().filter(|id| is_held(view, id)).and_then(|id| who_blocks(view, &id));
+    let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
+    let why = why.or_else(|| harmful_pin(view, key).map(|pin| pin.to_string()));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
         return format!("{service} has no primary: only standbys are up");
@@ -352,7 +361,7 @@ fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
     {
         return format!("{service} cannot switch over, because {}", writer.refusal);
     }
-    let why = id.as_ref().and_then(|id| who_blocks(view, id));
+    let why = id.as_ref().and_then(|id| why_blocked(view, id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if let Some(status) = id.and_then(|id| view.services.get(&id))
         && let Some(failing) = status.failing_family()
@@ -370,40 +379,39 @@ fn unfenced<'a>(view: &'a View, id: &ServiceId) -> Option<&'a str> {
     grant.withdrawal.as_ref()?.overdue.then_some(grant.holder.endpoint.as_str())
 }
 
-/// Returns the reason for which a service does not move, with the person who can change it.
-fn who_blocks(view: &View, id: &ServiceId) -> Option<String> {
-    let blocked = view.services.get(id)?.blocked.as_ref()?;
-    if blocked.reason == BlockReason::Paused
-        && let Some((window, until)) = view.pausing_window(id)
-    {
-        return Some(format!("maintenance window {window} pauses it until {until}"));
+/// Returns the overrides of the service that an alert is about, the strongest first.
+fn overrides_of(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
+    let Some(status) = key.service().and_then(|id| view.services.get(&id)) else {
+        return Vec::new();
+    };
+    OverrideSummary::all(status, &RecordReader::new(view).of(status))
+}
+
+/// Says which overrides of a service are unmet, and why.
+fn what_is_unmet(view: &View, key: &AlertKey, service: &str) -> String {
+    let status = key.service().and_then(|id| view.services.get(&id));
+    let unmet = overrides_of(view, key).into_iter().filter_map(|it| {
+        let OverrideState::Unmet(why) = it.state else { return None };
+        Some(format!("{}, but {}", it.record, why.describe(view, &status?.spec)))
+    });
+    match unmet.take(MAX_UNMET).collect::<Vec<_>>().join("; ").as_str() {
+        "" => format!("an override of {service} is unmet"),
+        unmet => format!("an override of {service} is unmet: {unmet}"),
     }
-    Some(match (blocked.reason, view.pause_of(id)) {
-        (BlockReason::Paused, Some((part, pause))) => {
-            let what = part.map_or_else(|| "automatic failover".into(), ToString::to_string);
-            format!("{} paused {what} until {}", pause.actor, pause.expires_at)
-        }
-        (BlockReason::Approval, _) => "the failover is waiting for approval".into(),
-        (BlockReason::Capacity, _) => {
-            "the next pool lacks headroom, so the failover is waiting for approval".into()
-        }
-        (BlockReason::ManualMode, _) => "its failover mode is manual".into(),
-        (BlockReason::CrossRegion, _) => "a cross-region failover is waiting for approval".into(),
-        (BlockReason::Switchover, _) => {
-            match view.services.get(id)?.writer.as_ref()?.refusal.as_str() {
-                "" => "the switchover has just started".into(),
-                refusal => refusal.into(),
-            }
-        }
-        (BlockReason::AwaitsPlan, _) => "only its plan can fail it over".into(),
-        (BlockReason::SafetyRule, _) => match rule_against_move(view, id) {
-            Some(refusal) => {
-                format!("safety rule {} blocks the failover: {}", refusal.rule, refusal.problem)
-            }
-            None => "a safety rule blocks the failover".into(),
-        },
-        (reason, _) => format!("the {} guardrail blocks the failover", reason.label()),
-    })
+}
+
+/// Returns the strongest override of an alert's service that has this effect on a pool.
+fn override_on(view: &View, key: &AlertKey, effect: IntentEffect, pool: &str) -> Option<Intent> {
+    let pool = pool.parse().ok()?;
+    let mut records = overrides_of(view, key).into_iter().map(|it| it.record);
+    records.find(|record| record.applies(effect) && record.selector.covers_pool(&pool))
+}
+
+/// Returns the pin that keeps a service on its pool, although an endpoint elsewhere is up.
+fn harmful_pin(view: &View, key: &AlertKey) -> Option<Intent> {
+    let status = view.services.get(&key.service()?)?;
+    status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
+    override_on(view, key, IntentEffect::Pin, status.selection.served.first()?.pool.as_str())
 }
 
 fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {

@@ -14,18 +14,17 @@ mod checks;
 mod convergence;
 mod guidance;
 mod load;
-mod orders;
+mod overrides;
 mod recovery;
 mod reroutes;
 mod roles;
 pub(crate) mod steering;
-mod windows;
 
 pub use abstentions::{
     AbstainingObserver, Unjudged, nobody_can_judge, too_few_can_judge, troubled, unjudged,
 };
 pub use checks::{FailingCheck, failing_checks};
-pub use orders::forced_by;
+pub use overrides::forced_by;
 pub use recovery::{predicted_outage_recovery, predicted_recovery};
 pub use reroutes::by_region;
 pub use steering::steering;
@@ -36,6 +35,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::decision::{Basis, Selection, Served, Standing, Step};
+use holdfast_failover::intent::Intent;
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::quorum::{Evidence, Share, Verdict};
 use holdfast_failover::status::{CheckStatus, EndpointStatus, ServiceStatus};
@@ -45,6 +45,7 @@ use holdfast_types::spec::CheckKind;
 use holdfast_types::time::{Timestamp, spelled};
 use serde::{Deserialize, Serialize};
 
+use super::summary::RecordReader;
 use crate::view::View;
 
 /// One node of an explanation.
@@ -88,7 +89,8 @@ impl Reason {
 pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
     let status = view.services.get(id)?;
     let (selection, dns) = (&status.selection, &status.spec.dns);
-    let root = Reason::new("selection", selection.basis.label(), headline(view, status, now))
+    let records = RecordReader::new(view).of(status);
+    let root = Reason::new("selection", selection.basis.label(), headline(status, &records, now))
         .fact("epoch", status.epoch)
         .fact("selected_at", status.selected_at)
         .fact("decided_at", status.decided_at)
@@ -105,21 +107,20 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(abstentions::reasons(status))
         .with(checks::reasons(status, now))
         .with(load::reasons(status, now))
-        .with(orders::reasons(view, id, now))
-        .with(windows::reasons(view, status, now))
-        .with(guidance::reasons(view, status, now))
+        .with(overrides::reasons(view, status, &records, now))
+        .with(guidance::reasons(view, status))
         .with(reroutes::reasons(view, status, now))
         .with(acknowledged::reasons(view, id, now))
         .with(changes::reasons(view, id))
-        .with(status.steps.iter().map(|step| step_reason(view, status, step, now)))
+        .with(status.steps.iter().map(|step| step_reason(view, status, &records, step, now)))
         .with(endpoint_reasons(view, status, now))
-        .with(would_change(view, status));
+        .with(would_change(status, &records));
     Some(root)
 }
 
-fn headline(view: &View, status: &ServiceStatus, now: Timestamp) -> String {
+fn headline(status: &ServiceStatus, records: &[Intent], now: Timestamp) -> String {
     let (id, since) = (&status.spec.id, ago(now, status.selected_at));
-    let answer = describe_present(view, status, &status.selection);
+    let answer = describe_present(status, records, &status.selection);
     let is_moving = status.is_between_writers();
     let answers = if is_moving { "is switching to" } else { "answers" };
     format!("{id} {answers} {answer} (epoch {}, {since})", status.epoch)
@@ -139,10 +140,8 @@ pub fn describe(selection: &Selection) -> String {
 }
 
 /// Describes a selection by the present orders and verdicts, which say more than its stored basis.
-fn describe_present(view: &View, status: &ServiceStatus, selection: &Selection) -> String {
-    match orders::although_drained(view, status, selection)
-        .or_else(|| guidance::leader(view, status, selection))
-    {
+fn describe_present(status: &ServiceStatus, records: &[Intent], selection: &Selection) -> String {
+    match overrides::although_drained(status, records, selection) {
         Some(basis) => describe_with(selection, basis),
         None if status.lacks_primary() => describe_with(selection, ", because there is no primary"),
         None if outlasts_outage(selection, &status.endpoints) => {
@@ -210,7 +209,13 @@ fn ttl(status: &ServiceStatus, now: Timestamp) -> Option<Reason> {
     Some(reason.fact("declared_ms", declared.as_millis()).fact("forgotten_at", forgotten_at))
 }
 
-fn step_reason(view: &View, status: &ServiceStatus, step: &Step, now: Timestamp) -> Reason {
+fn step_reason(
+    view: &View,
+    status: &ServiceStatus,
+    records: &[Intent],
+    step: &Step,
+    now: Timestamp,
+) -> Reason {
     match step {
         Step::Pinned { pool, order } => Reason::new(
             "pin",
@@ -218,16 +223,11 @@ fn step_reason(view: &View, status: &ServiceStatus, step: &Step, now: Timestamp)
             format!("override {order} pins the answer to pool {pool}"),
         ),
         Step::Pool { pool, priority, up, held, out, min_up, standing } => {
-            let ordered =
-                *standing == Standing::Down && orders::empties(view, status, pool, *min_up);
-            let guided = guidance::takes_out(status, pool).filter(|_| *standing == Standing::Down);
-            let is = if ordered {
-                "out of rotation by override"
-            } else if *standing == Standing::Down && roles::stands_by(status, pool) {
-                "on standby"
-            } else {
-                guided.unwrap_or(standing.label())
-            };
+            let on_standby = || roles::stands_by(status, pool).then(|| "on standby".into());
+            let is = overrides::takes_out(status, records, pool)
+                .or_else(on_standby)
+                .filter(|_| *standing == Standing::Down)
+                .unwrap_or_else(|| standing.label().into());
             let counts = describe_counts(*up, *held, *out, *min_up);
             let text = format!("pool {pool} is {is}: {counts}");
             let meaning = match standing {
@@ -269,7 +269,7 @@ fn step_reason(view: &View, status: &ServiceStatus, step: &Step, now: Timestamp)
 }
 
 fn endpoint_reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
-    let forced = orders::forced(view, status);
+    let forced = overrides::forced(view, status);
     let reason = |endpoint: &EndpointStatus| {
         let forced = forced.get(&endpoint.endpoint).copied();
         endpoint_reason(view, status, endpoint, forced, now)
@@ -407,11 +407,11 @@ fn agent_name(view: &View, id: AgentId) -> String {
 }
 
 /// Returns the events or commands that would change the answer.
-fn would_change(view: &View, status: &ServiceStatus) -> Option<Reason> {
+fn would_change(status: &ServiceStatus, records: &[Intent]) -> Option<Reason> {
     let text = match &status.blocked {
         Some(blocked) => format!(
             "it would answer {} if not blocked by {}",
-            describe_present(view, status, &blocked.wanted),
+            describe_present(status, records, &blocked.wanted),
             blocked.reason.label()
         ),
         None if outlasts_outage(&status.selection, &status.endpoints) => return None,

@@ -11,6 +11,7 @@ use holdfast_failover::decision::Cause;
 use holdfast_failover::overrides::{Order, Override};
 use holdfast_failover::quorum::Evidence;
 
+use super::summary::{describe_cause, describe_move};
 use crate::analysis::explain::{self, Reason, describe, why};
 use crate::audit::chain::Record;
 use crate::log::event::Event;
@@ -29,16 +30,14 @@ pub fn recount(view: &View, records: &[Record]) -> Option<Reason> {
         else {
             return None;
         };
-        let why: String = match cause {
-            Cause::Declared => "the configuration changed".into(),
-            Cause::Ordered => orders(records).unwrap_or_else(|| {
-                "an override, a maintenance window, a plan or a drill changed it".into()
-            }),
-            Cause::Failed => "a serving endpoint went down".into(),
-            Cause::Recovered => "a preferred endpoint recovered".into(),
-            Cause::Judged => "a new endpoint was found up".into(),
-            Cause::Load => "the load or the capacity changed".into(),
+        let status = record.content.service.as_ref().and_then(|id| view.services.get(id));
+        let last_move =
+            status.filter(|it| it.epoch == *epoch).and_then(|it| it.guidance.last_move.as_deref());
+        let why = match cause {
+            Cause::Ordered => orders(records).or_else(|| last_move.map(describe_move)),
+            _ => None,
         };
+        let why = why.unwrap_or_else(|| describe_cause(*cause).into());
         let lasted = trouble_since.map_or(String::new(), |since| {
             format!(
                 ", {} ms after the first failed probe",

@@ -13,4 +13,5 @@ pub mod muting;
 pub mod policy_replay;
 pub mod run_progress;
 pub mod steering_windows;
+pub mod summary;
 pub mod timeline;

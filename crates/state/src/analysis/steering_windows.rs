@@ -3,10 +3,10 @@
 use alloc::format;
 use alloc::vec::Vec;
 
-use holdfast_ops::alert::{Matchers, labels_of_endpoint};
+use holdfast_ops::alert::{Matchers, Span, labels_of_endpoint};
 use holdfast_ops::resource::{Effect, Maintenance, ResourceSpec};
 use holdfast_types::id::{ResourceName, ServiceId};
-use holdfast_types::spec::Service;
+use holdfast_types::spec::{Endpoint, Pool, Service};
 use holdfast_types::time::Timestamp;
 
 use crate::resources::window_schedule::under_way;
@@ -16,18 +16,32 @@ use crate::view::View;
 #[derive(Debug, Clone)]
 pub struct SteeringWindows<'a> {
     view: &'a View,
-    windows: Vec<(&'a ResourceName, Matchers)>,
+    windows: Vec<OpenWindow<'a>>,
 }
+
+/// A window that is under way.
+#[derive(Debug, Clone)]
+pub(super) struct OpenWindow<'a> {
+    pub(super) name: &'a ResourceName,
+    pub(super) spec: &'a Maintenance,
+    pub(super) span: Span,
+    covers: Matchers,
+}
+
+type Endpoints<'s> = Vec<(&'s Pool, &'s Endpoint)>;
 
 impl<'a> SteeringWindows<'a> {
     /// Finds the windows that are under way at the time of a view.
     pub fn of(view: &'a View) -> Self {
         let present = view.plans.iter().filter_map(|(key, plan)| {
-            under_way(&plan.spans, view.answers.at)?;
+            let span = under_way(&plan.spans, view.answers.at)?;
             match &view.resources.get(key)?.spec {
-                ResourceSpec::Maintenance(window) if steers(window) => {
-                    Some((&key.name, window.covers().ok()?))
-                }
+                ResourceSpec::Maintenance(window) if steers(window) => Some(OpenWindow {
+                    name: &key.name,
+                    spec: window,
+                    span,
+                    covers: window.covers().ok()?,
+                }),
                 _ => None,
             }
         });
@@ -36,15 +50,27 @@ impl<'a> SteeringWindows<'a> {
 
     /// Returns the names of the windows that cover an endpoint of a service.
     pub fn covering(&self, service: &Service) -> Vec<&'a ResourceName> {
+        self.coverage(service).into_iter().map(|(window, _)| window.name).collect()
+    }
+
+    /// Returns those windows, each with the endpoints that it covers.
+    pub(super) fn coverage<'s>(
+        &self,
+        service: &'s Service,
+    ) -> Vec<(&OpenWindow<'a>, Endpoints<'s>)> {
         if self.windows.is_empty() {
             return Vec::new();
         }
         let owner = self.view.owners.get(&format!("service/{}", service.id));
         let labels = service.endpoints().map(|one| labels_of_endpoint(service, owner, one));
         let labels: Vec<_> = labels.collect();
-        let covers = |matchers: &Matchers| labels.iter().any(|one| matchers.matches(one));
-        let covering = self.windows.iter().filter(|(_, matchers)| covers(matchers));
-        covering.map(|(name, _)| *name).collect()
+        let covering = self.windows.iter().filter_map(|window| {
+            let covered =
+                service.endpoints().zip(&labels).filter(|(_, it)| window.covers.matches(it));
+            let covered: Vec<_> = covered.map(|(endpoint, _)| endpoint).collect();
+            (!covered.is_empty()).then_some((window, covered))
+        });
+        covering.collect()
     }
 }
 

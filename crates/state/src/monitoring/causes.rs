@@ -40,6 +40,9 @@ pub(super) fn own_causes(
     // An endpoint has up to three more causes here, and its region.
     let mut causes = Vec::with_capacity(whole.len() + if has_pool { 4 } else { 0 });
     causes.extend(whole.iter().map(|cause| AlertKey::new(cause.label(), id.as_str())));
+    if family == F::OverrideUnmet && !labels.get("pool").is_empty() {
+        causes.push(AlertKey::of_part(F::FailedOver.label(), id, labels.get("pool")));
+    }
     if has_pool {
         let pool = labels.get("pool");
         if service.selection.active.as_ref().is_none_or(|active| active.as_str() == pool) {

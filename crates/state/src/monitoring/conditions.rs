@@ -34,6 +34,7 @@ use super::journeys::{alerts_above, journey_of, of_journey};
 use super::region_outages::{of_region, region_down};
 use super::silence_expiry::of_hidden;
 use super::slos::of_objectives;
+use super::unmet_overrides::{alerting_override, failed_target, is_lost_target};
 use crate::access::breakglass;
 use crate::failover::observers::lacks_observers;
 use crate::failover::outages::outage_of;
@@ -230,6 +231,7 @@ pub(crate) fn of_service<'a>(
     }
     about.judge_degradation();
     about.judge_endpoints();
+    about.judge_overrides();
     if data.logic_version >= EARLY_WARNINGS {
         about.judge_pools(&orders);
     }
@@ -261,6 +263,21 @@ impl OfService<'_> {
         if lacks_observers(self.data, &service.spec) {
             self.holds(family, "observers", &[("cause", "observers")]);
         }
+    }
+
+    /// Raises one alert for the unmet overrides.
+    ///
+    /// Only a failed target gives it a pool and a region. So a window that mutes what it drains
+    /// does not hide that clients are still sent there.
+    fn judge_overrides(&mut self) {
+        let Some(record) = alerting_override(self.service) else { return };
+        if outage_of(self.data, self.service) == Outage::Major {
+            return;
+        }
+        let target = failed_target(self.service, &record);
+        let pool = target.map_or("", |pool| pool.name.as_str());
+        let region = target.and_then(|pool| pool.region.as_ref()).map_or("", RegionName::as_str);
+        self.holds(AlertFamily::OverrideUnmet, "", &[("pool", pool), ("region", region)]);
     }
 
     /// Judges each endpoint, and how many are left.
@@ -313,6 +330,7 @@ impl OfService<'_> {
             let was_better = pool.priority < serving.priority;
             let family = match selection.basis {
                 Basis::Healthy | Basis::Spill if was_better => AlertFamily::FailedOver,
+                _ if is_lost_target(service, pool) => AlertFamily::FailedOver,
                 _ => AlertFamily::PoolDown,
             };
             let name = pool.name.as_str();

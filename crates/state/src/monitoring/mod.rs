@@ -17,3 +17,4 @@ pub(crate) mod region_outages;
 mod silence_expiry;
 mod slos;
 mod undelivered;
+mod unmet_overrides;

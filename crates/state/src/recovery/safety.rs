@@ -51,6 +51,13 @@ impl RuleBook {
         book
     }
 
+    /// Reads the rules whose switch is off.
+    pub(crate) fn switched_off(resources: &Resources) -> Self {
+        let mut book = Self::of(resources);
+        book.0.retain(|_, (_, rule)| rule.switch.iter().any(|name| is_off(resources, name)));
+        book
+    }
+
     /// Returns `true` if there is no rule.
     pub(crate) fn is_empty(&self) -> bool {
         self.0.is_empty()
@@ -80,19 +87,20 @@ impl RuleBook {
             return Vec::new();
         }
         let labels = labels_of_service(spec, owners.get(&format!("service/{}", spec.id)));
-        let is_off = |name: &ResourceName| {
-            let key = ResourceKey { kind: ResourceKind::Switch, name: name.clone() };
-            let stored = resources.get(&key).map(|state| &state.spec);
-            !matches!(stored, Some(ResourceSpec::Switch(switch)) if switch.enabled)
-        };
         let covering = self.0.iter().filter(|(_, (covers, _))| covers.matches(&labels));
         let safeguard = |(name, (_, rule)): (&ResourceName, &(Matchers, SafetyRule))| Safeguard {
             name: name.clone(),
             rule: rule.clone(),
-            is_switched_off: rule.switch.as_ref().is_some_and(is_off),
+            is_switched_off: rule.switch.as_ref().is_some_and(|name| is_off(resources, name)),
         };
         covering.map(safeguard).collect()
     }
+}
+
+fn is_off(resources: &Resources, switch: &ResourceName) -> bool {
+    let key = ResourceKey { kind: ResourceKind::Switch, name: switch.clone() };
+    let stored = resources.get(&key).map(|state| &state.spec);
+    !matches!(stored, Some(ResourceSpec::Switch(switch)) if switch.enabled)
 }
 
 /// A change that rules judge.

@@ -3,6 +3,7 @@
 use holdfast_failover::answer::{Kind, answer};
 use holdfast_failover::steer::Client;
 use holdfast_state::analysis::explain::explain;
+use holdfast_state::analysis::summary::{Summarizer, describe_move, evacuations};
 
 use super::World;
 use crate::scenarios::parse::{self, Words};
@@ -37,6 +38,19 @@ impl World {
                 let reason = explain(&view, &service().spec.id, self.now).expect("it is there");
                 let deepest = words.key("depth").map_or(usize::MAX, parse::parse);
                 trace::reason(&reason, (0, deepest), &mut self.trace);
+            }
+            "summary" => {
+                let summary = Summarizer::new(&view, self.now, true).summarize(service());
+                let pools: Vec<_> = summary.serving_pools.iter().map(|it| it.as_str()).collect();
+                let why = summary.last_move.map(|it| format!(", because {}", describe_move(it)));
+                self.trace.push(format!("on {}{}", pools.join(" "), why.unwrap_or_default()));
+                let overrides = summary.overrides.iter();
+                self.trace
+                    .extend(overrides.map(|it| it.describe(&view, &service().spec, self.now)));
+                self.trace.push(summary.failover.describe());
+                for (region, evacuation) in evacuations(&view) {
+                    self.trace.push(format!("evacuated {region} serves {}", evacuation.remaining));
+                }
             }
             "why" => {
                 let reason = explain(&view, &service().spec.id, self.now).expect("it is there");

@@ -189,7 +189,7 @@ impl World {
             "rules" => (self.state, self.log) = (under(parse::parse(words.nth(0))), None),
             "marks" => self.marks(words),
             "answer" | "explain" | "deadline" | "blocked" | "endpoints" | "serves" | "weights"
-            | "why" => self.ask(words),
+            | "why" | "summary" => self.ask(words),
             _ => self.guard(words),
         }
     }

@@ -13,6 +13,7 @@ mod regions;
 mod silence;
 mod steps;
 mod switches;
+mod summary;
 mod switchovers;
 mod windows;
 mod writers;

@@ -12,7 +12,7 @@ fn no_return_undoes_a_placement_but_a_dead_placed_pool_is_left() {
     assert!(shop.is_reached() && shop.service().moves.is_empty());
     shop.pass(24 * HOUR);
     assert_eq!((shop.serves(), shop.brake()), ("ap".into(), None));
-    shop.explains("pinned by plan away for 1d00h: pool ap gets 100 %");
+    shop.explains("plan away prefers pool ap: effective");
     shop.down("ap");
     assert_eq!(shop.serves(), "eu");
     shop.up("ap");
@@ -166,7 +166,7 @@ fn a_drained_pool_serves_only_if_nothing_else_lives() {
     let mut shop = Shop::new(|service| service.policy = Policy::Weighted);
     shop.place(draining(&["eu"])).expect("possible");
     assert_eq!((shop.serves(), shop.is_reached()), ("us ap".into(), true));
-    shop.explains("pool eu is drained by a plan");
+    shop.explains("pool eu is out of rotation by plan away");
     shop.see(&["us", "ap"], ObserverState::Down);
     assert_eq!(shop.serves(), "eu");
 }
@@ -190,7 +190,7 @@ fn a_fault_moves_the_answer_but_no_verdict_alert_or_budget_and_ends_by_itself() 
     let verdicts = shop.told("verdict.changed");
     shop.inject(&["eu"]).expect("possible");
     assert_eq!(shop.serves(), "us");
-    shop.explains("drill weekly counts eu as down for another 1m");
+    shop.explains("drill weekly drains endpoint eu for another 1m");
     shop.pass(MINUTE / 2);
     shop.inject(&["eu"]).expect("a renewal");
     shop.pass(MINUTE / 2);

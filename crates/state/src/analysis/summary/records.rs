@@ -1,0 +1,148 @@
+//! Reads the override records of services from a view.
+//!
+//! From logic version 19, each decision stores them. Below it, they are derived from their owners.
+
+use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::string::String;
+use alloc::vec::Vec;
+
+use holdfast_failover::intent::{
+    Intent, IntentEffect, IntentObstacle, IntentOwner, IntentSelector,
+};
+use holdfast_failover::overrides::{Override, with_ticket};
+use holdfast_failover::pauses::pauses_of;
+use holdfast_failover::status::ServiceStatus;
+use holdfast_ops::resource::Effect;
+use holdfast_types::id::{RunId, ServiceId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
+use holdfast_types::spec::Policy;
+use holdfast_types::time::Timestamp;
+
+use crate::analysis::steering_windows::SteeringWindows;
+use crate::view::View;
+
+/// Reads the records of any service of a view.
+#[derive(Debug)]
+pub(crate) struct RecordReader<'a> {
+    view: &'a View,
+    /// Present below logic version 19.
+    owners: Option<Owners<'a>>,
+}
+
+#[derive(Debug)]
+struct Owners<'a> {
+    overrides: BTreeMap<&'a ServiceId, Vec<&'a Override>>,
+    windows: SteeringWindows<'a>,
+}
+
+impl<'a> RecordReader<'a> {
+    pub(crate) fn new(view: &'a View) -> Self {
+        let owners = (view.answers.logic_version < OVERRIDE_RECORDS).then(|| {
+            let mut overrides: BTreeMap<_, Vec<_>> = BTreeMap::new();
+            for stored in view.overrides.values() {
+                overrides.entry(&stored.service).or_default().push(stored);
+            }
+            Owners { overrides, windows: SteeringWindows::of(view) }
+        });
+        Self { view, owners }
+    }
+
+    /// Returns all records of a service. Their reasons include the ticket.
+    pub(crate) fn of(&self, status: &ServiceStatus) -> Vec<Intent> {
+        let view = self.view;
+        let mut records = match &self.owners {
+            Some(owners) => owners.records(view, status),
+            None => status.guidance.intents.clone(),
+        };
+        // A failback is over with its decision, and a fault has a record only if it moves traffic.
+        records.retain(|it| !matches!(it.owner, IntentOwner::Failback | IntentOwner::Drill(_)));
+        records.extend(drill_record(status));
+        for record in &mut records {
+            if let IntentOwner::Override(id) | IntentOwner::Failover(id) = &record.owner
+                && let Some(stored) = view.overrides.get(id)
+            {
+                record.reason = with_ticket(&stored.reason, &stored.ticket);
+            }
+        }
+        for (part, pause) in pauses_of((view.pause.as_ref(), &view.pauses), &status.spec) {
+            let reason = with_ticket(&pause.reason, &pause.ticket);
+            records.push(Intent { reason, ..Intent::from_pause(part, pause) });
+        }
+        records
+    }
+}
+
+impl Owners<'_> {
+    fn records(&self, view: &View, status: &ServiceStatus) -> Vec<Intent> {
+        let overrides = self.overrides.get(&status.spec.id).into_iter().flatten();
+        overrides
+            .flat_map(|stored| Intent::from_override(stored, &status.spec))
+            .chain(plan_records(view, status))
+            .chain(self.window_records(status))
+            .collect()
+    }
+
+    fn window_records(&self, status: &ServiceStatus) -> Vec<Intent> {
+        let guidance = &status.guidance;
+        let mut records = Vec::new();
+        for (window, covered) in self.windows.coverage(&status.spec) {
+            let pools = covered.iter().map(|(pool, _)| pool.name.clone()).collect();
+            let endpoints: BTreeSet<_> = covered.iter().map(|(_, it)| it.name.clone()).collect();
+            let is_withheld = !endpoints.is_subset(&guidance.window_drains);
+            let owner = IntentOwner::Window(window.name.clone());
+            let record = Intent {
+                expiry: Some(window.span.until),
+                reason: window.spec.reason.clone(),
+                ..drain(owner, IntentSelector::Endpoints(endpoints), window.span.from)
+            };
+            if window.spec.effects.contains(&Effect::HoldFailback) {
+                let pools = IntentSelector::Pools(pools);
+                records.push(record.with_effect(IntentEffect::HoldFailback, pools));
+            }
+            if window.spec.effects.contains(&Effect::Drain) {
+                let rule = guidance.withheld_by.clone().filter(|_| is_withheld);
+                records.push(Intent { obstacle: rule.map(IntentObstacle::SafetyRule), ..record });
+            }
+        }
+        records
+    }
+}
+
+fn plan_records(view: &View, status: &ServiceStatus) -> Vec<Intent> {
+    let Some(placed) = &status.guidance.placement else { return Vec::new() };
+    let drained = IntentSelector::Pools(placed.layout.drained.clone());
+    let mut record = drain(IntentOwner::Plan(placed.plan.clone()), drained, placed.set_at);
+    if let Some(run) = view.runs.get(&RunId(placed.run)) {
+        record.actor.clone_from(&run.by.name);
+        record.reason.clone_from(&run.reason);
+    }
+    let effect = match status.spec.policy {
+        Policy::Failover if placed.is_whole() => IntentEffect::Prefer,
+        _ => IntentEffect::Share(placed.layout.share),
+    };
+    let target = placed.layout.pool.as_ref().map(IntentSelector::pool);
+    let preference = target.map(|pool| record.with_effect(effect, pool));
+    preference.into_iter().chain((!placed.layout.drained.is_empty()).then_some(record)).collect()
+}
+
+fn drill_record(status: &ServiceStatus) -> Option<Intent> {
+    let fault = status.guidance.fault.as_ref()?;
+    let owner = IntentOwner::Drill(fault.drill.clone());
+    let stored = status.guidance.intents.iter().find(|record| record.owner == owner);
+    let start = stored.map(|record| record.start).unwrap_or_default();
+    let endpoints = IntentSelector::Endpoints(fault.endpoints.clone());
+    Some(Intent { expiry: Some(fault.until), ..drain(owner, endpoints, start) })
+}
+
+fn drain(owner: IntentOwner, selector: IntentSelector, start: Timestamp) -> Intent {
+    Intent {
+        owner,
+        selector,
+        effect: IntentEffect::Avoid,
+        start,
+        expiry: None,
+        actor: String::new(),
+        reason: String::new(),
+        obstacle: None,
+    }
+}
