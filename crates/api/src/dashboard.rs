@@ -49,8 +49,10 @@ impl DashboardService for Dashboard {
         let view = self.context.view(body.consistency, within).await?;
         let (with_status, now) = (body.with_status, self.context.deps.agreement.time());
         let (index, searched, searcher) = (self.index.clone(), view.clone(), caller.clone());
+        let has_quorum = self.context.deps.agreement.overview().quorum;
         // A search visits every service, so it stays off the threads that vote.
-        let searching = spawn_blocking(move || search(&index, &searched, &searcher, &body, now));
+        let searching =
+            spawn_blocking(move || search(&index, &searched, &searcher, &body, now, has_quorum));
         let mut response = searching.await.expect("nothing here panics")?;
         response.index = view.answers.index;
         if with_status {
@@ -95,14 +97,16 @@ fn search(
     caller: &Caller,
     request: &pb::SearchServicesRequest,
     now: Timestamp,
+    has_quorum: bool,
 ) -> Result<pb::SearchServicesResponse, Refusal> {
     let search = Search::new(request).map_err(|(field, why)| Refusal::field(field, why))?;
-    let (lines, size) = (Lines::of(view, now), page_size(request.page_size));
+    let lines = Lines::of(view, now, has_quorum);
+    let size = page_size(request.page_size);
     let describe = |entry: &Entry| {
         let id = entry.id.parse::<ServiceId>().ok();
         let status = id.as_ref().and_then(|id| view.services.get(id));
         pb::FoundService {
-            line: status.map(|status| lines.line(status, true)),
+            line: status.map(|status| lines.full_line(status, true)),
             uptime: id.and_then(|id| view.outages.get(&id)).map(|outages| uptime(outages, now)),
             ..Default::default()
         }

@@ -174,10 +174,14 @@ fn forms_change_a_region_group_once_and_only_when_they_are_complete() {
         console.expect(("POST", "change", &format!("{pin}&confirm=cart")), 303);
     }
     let [pinned] = &overrides()[..] else { panic!("{:?}", overrides()) };
+    let cause = format!("because override {} pins pool two (ada: r)", pinned["id"]);
+    has(&console.page("service?id=cart"), &cause);
+    has(&console.page("activity"), &cause);
+    has(&console.page("services?q=pinned"), "pin two, no automatic failover (pinned)");
     let clear = format!("do=clear&service=cart&id={}&reason=r", pinned["id"]);
     for (form, expected) in [
         (&*clear, "The override was cleared"),
-        ("do=pause&service=cart&for=1h&reason=r", "Automatic failover is paused for another"),
+        ("do=pause&service=cart&for=1h&reason=r", "the pause of service cart is in force"),
         ("do=resume&service=cart&reason=r", "do=pause&service=cart"),
         ("do=silence&service=cart&match=service%3Dcart&name=quiet&for=1h&reason=r", "name=quiet"),
         ("do=unsilence&name=quiet", "The silence has ended"),

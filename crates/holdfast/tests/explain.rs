@@ -139,7 +139,7 @@ fn a_failover_is_explained_briefly_now_and_later() {
 
     let failed = now(sandbox);
     ends(sandbox, "override set shop --pin eu --for 1h --reason trial", 0);
-    until(sandbox, "explain shop", "override pin eu by ada (trial)");
+    until(sandbox, "explain shop", "pins pool eu (ada: trial)");
     assert_has(&ends(sandbox, "explain shop", 0), &["shop is DOWN", "note:", "override clear"]);
     let pinned = now(sandbox);
     ends(sandbox, "service delete shop", 0);
@@ -151,6 +151,49 @@ fn a_failover_is_explained_briefly_now_and_later() {
     assert_has(&ends(sandbox, "explain shop --at 0s", 1), &["did not exist", "deleted at"]);
     assert_has(&ends(sandbox, "explain shop --at 1h", 1), &["did not exist"]);
     assert_has(&ends(sandbox, "explain shop --at 2999-01-01", 64), &["in the future"]);
+}
+
+#[test]
+fn status_and_explain_name_the_window_that_moved_traffic() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    apply_shop(sandbox);
+    until(sandbox, "explain shop", "automatic failover: ready (standby: us)");
+    ends(sandbox, "maintenance add rack --match pool=eu --effect drain --for 1h --reason work", 0);
+    until(sandbox, "status shop", "because maintenance rack drains endpoint e1 (ada: work)");
+    ends(sandbox, "maintenance end rack", 0);
+    until(sandbox, "explain shop", "maintenance rack (ada: work) ended");
+    let last_move = &json(sandbox, "explain shop")["service_summary"]["last_move"];
+    assert_eq!(last_move["by"]["source"], "maintenance");
+    assert_eq!(last_move["ended"], true);
+}
+
+#[test]
+fn status_lists_an_evacuation_and_the_services_that_cannot_leave() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    let [(eu, _), (us, _)] = [server(), server()];
+    // Pool eu gets the region of the agent.
+    let options = format!("--external --check http --interval 1s --pool eu={eu}");
+    until(sandbox, &format!("service create both {options} --pool us@us={us}"), "");
+    until(sandbox, "status both", "automatic failover is ready");
+    ends(sandbox, "region evacuate eu --reason flood --wait", 0);
+    ends(sandbox, &format!("service create lone {options}"), 0);
+    until(sandbox, "status lone", "unmet, because the service has no other endpoint");
+    let expected = [
+        "region eu is EVACUATED",
+        "by ada: flood; it still serves 1 service",
+        "evacuation of eu (unmet)",
+    ];
+    assert_has(&ends(sandbox, "status", 0), &expected);
+    let placement = &json(sandbox, "status both")["services"][0]["placement"];
+    assert_eq!(placement["plan"], "evacuate");
+    assert_eq!(placement["layout"]["drained"][0], "eu");
+    assert_eq!(placement["reached"], true);
+
+    ends(sandbox, "region return eu --reason dry --wait", 0);
+    assert!(!ends(sandbox, "status", 0).to_lowercase().contains("evacuat"));
+    assert!(json(sandbox, "status both")["services"][0]["placement"].is_null());
 }
 
 #[test]

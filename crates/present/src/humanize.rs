@@ -135,6 +135,10 @@ words! {
     convergence_ending: ConvergenceEnding, "CONVERGENCE_ENDING_";
     /// What forbids a move.
     block: BlockReason, "BLOCK_REASON_";
+    /// What an override asks for.
+    effect: OverrideEffect, "OVERRIDE_EFFECT_";
+    /// What prevents an automatic failover.
+    failover_obstacle: FailoverObstacle, "FAILOVER_OBSTACLE_";
     /// How far a drill has come.
     drill_stage: DrillStage, "DRILL_STAGE_";
     /// The result of a drill.

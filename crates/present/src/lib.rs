@@ -14,4 +14,5 @@ pub mod placement;
 pub mod sanitize;
 pub mod search;
 pub mod service;
+pub mod summary;
 pub mod traffic;

@@ -4,13 +4,10 @@ use holdfast_types::spec::CheckKind;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::humanize;
+use crate::{humanize, summary};
 
 /// Most acknowledged alerts that the notes of a service name.
 const MAX_ACKNOWLEDGED: usize = 2;
-
-/// Most maintenance windows that the notes of a service name.
-const MAX_WINDOWS: usize = 2;
 
 /// Most failing checks, and most flapping endpoints, that are named.
 const MOST_NAMED: usize = 2;
@@ -89,17 +86,8 @@ pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
                 .map(|name| format!("{name} has not rejoined")),
         );
     }
-    if line.overrides > 0 {
-        notes.push(humanize::count(line.overrides as usize, "override"));
-    }
-    notes.extend(line.placement.iter().map(|placed| format!("pinned by plan {}", placed.plan)));
+    notes.extend(summary::notes(line));
     notes.extend(line.rerouted.iter().map(|region| format!("region {region} is rerouted")));
-    notes.extend(line.fault.iter().map(|fault| format!("fault of drill {}", fault.drill)));
-    notes.extend(line.windows.iter().take(MAX_WINDOWS).map(|name| format!("maintenance {name}")));
-    if line.windows.len() > MAX_WINDOWS {
-        let more = humanize::count(line.windows.len() - MAX_WINDOWS, "more window");
-        notes.push(format!("{more} (holdfast maintenance list)"));
-    }
     let counted = counted(line);
     if counted.forced > 0 {
         notes.push(format!("{} forced", humanize::count(counted.forced as usize, "endpoint")));

@@ -145,6 +145,7 @@ fn state(view: &View, scope: &ReadScope) -> View {
         // These hold for every team.
         agents: view.agents.clone(),
         elevations: view.elevations.clone(),
+        evacuations: view.evacuations.clone(),
         members: view.members.clone(),
         pause: view.pause.clone(),
         roles: view.roles.clone(),

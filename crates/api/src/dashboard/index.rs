@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_ops::resource::ResourceKind::{Plan, SafetyRule, Switch};
 use holdfast_present::search::Entry;
 use holdfast_state::View;
 use holdfast_types::ServiceId;
@@ -41,6 +42,10 @@ impl SearchIndex {
             overrides: Arc::clone(&view.overrides),
             owners: view.owners.clone(),
             plans: view.plans.clone(),
+            pause: view.pause.clone(),
+            pauses: view.pauses.clone(),
+            resources: view.resources.clone(),
+            ownership: Arc::clone(&view.ownership),
             ..View::default()
         };
         self.entries.iter()
@@ -55,8 +60,14 @@ impl SearchIndex {
         }
         let owned = seen.owners.differences(&view.owners);
         ids.extend(owned.filter_map(|(name, ..)| name.strip_prefix("service/")?.parse().ok()));
-        // Notes name the maintenance windows that cover a service.
-        if seen.plans != view.plans {
+        // Notes name the windows that cover a service, and what keeps it from failing over.
+        let mut resources = seen.resources.differences(&view.resources);
+        if seen.plans != view.plans
+            || seen.pause != view.pause
+            || seen.pauses != view.pauses
+            || seen.ownership != view.ownership
+            || resources.any(|(key, ..)| matches!(key.kind, Plan | SafetyRule | Switch))
+        {
             ids.extend(view.services.keys().cloned());
         }
         ids

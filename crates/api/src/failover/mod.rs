@@ -10,6 +10,7 @@ mod registration_leases;
 pub(crate) mod registry;
 pub(crate) mod run_check;
 pub(crate) mod status;
+mod summary;
 mod traffic;
 mod watch;
 pub(crate) mod watch_history;

@@ -13,6 +13,7 @@ use holdfast_state::analysis::explain::{
     AbstainingObserver, FailingCheck, Unjudged, failing_checks, forced_by, troubled, unjudged,
 };
 use holdfast_state::analysis::steering_windows::SteeringWindows;
+use holdfast_state::analysis::summary::{Summarizer, reported_placement};
 use holdfast_state::recovery::run::PlanRun;
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::spec::Tier;
@@ -23,13 +24,14 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::status_service_server::StatusService;
 use tonic::{Request, Response, Status};
 
+use super::summary;
 use crate::consensus::GroupOverview;
 use crate::monitoring::alerts::{self, AlertSummary};
 use crate::monitoring::{incidents, journeys, status_pages};
 use crate::recovery::plans;
 use crate::server::caller::{Call, Caller};
 use crate::server::context::{Context, at};
-use crate::server::services::{count, in_namespace};
+use crate::server::services::{count, in_namespace, service_id};
 
 /// StatusService.
 #[derive(Debug)]
@@ -41,16 +43,25 @@ impl StatusService for Overview {
         request: Request<pb::GetStatusRequest>,
     ) -> Result<Response<pb::GetStatusResponse>, Status> {
         let call = Call::of(request)?;
-        let view = self.0.view(call.body.consistency, call.within).await?;
-        let view = call.caller.state_in(view).await;
-        let (mut alerts, namespace) = (alerts::summary(&self.0, &view).await, &call.body.namespace);
-        let lines = Lines::of(&view, self.0.deps.agreement.time());
-        let wanted = view.services.iter().filter(|(id, _)| in_namespace(id, namespace));
-        let services = wanted.map(|(id, status)| pb::ServiceLine {
-            acknowledged: alerts.acknowledged.remove(id).unwrap_or_default(),
-            ..lines.line(status, call.body.details)
-        });
-        let services = services.collect();
+        let only = Some(call.body.service.as_str()).filter(|id| !id.is_empty());
+        let only = only.map(service_id).transpose()?;
+        let whole = self.0.view(call.body.consistency, call.within).await?;
+        let view = call.caller.state_in(whole.clone()).await;
+        let mut alerts = alerts::summary(&self.0, &view).await;
+        let namespace = &call.body.namespace;
+        let agreement = &self.0.deps.agreement;
+        // A plan that the caller may not read still decides whether a service fails over.
+        let lines = Lines::of(&whole, agreement.time(), agreement.overview().quorum);
+        let line = if only.is_some() { Lines::full_line } else { Lines::line };
+        let services = view
+            .services
+            .iter()
+            .filter(|(id, _)| in_namespace(id, namespace) && only.iter().all(|only| only == *id))
+            .map(|(id, status)| pb::ServiceLine {
+                acknowledged: alerts.acknowledged.remove(id).unwrap_or_default(),
+                ..line(&lines, status, call.body.details)
+            })
+            .collect();
         let cluster = cluster_status(&self.0, &call.caller, &view, namespace, alerts);
         Ok(at(cluster.index, pb::GetStatusResponse { services, ..cluster }))
     }
@@ -95,6 +106,7 @@ pub(crate) fn cluster_status(
         offline_orders: super::offline_overrides::orders(context, |id| {
             in_namespace(id, namespace) && caller.reads(id)
         }),
+        evacuations: summary::evacuations(view),
         unheard_alerts: alerts.unheard,
         monitoring_stopped: view.monitoring_stopped,
         runs: plans::list(view, context.deps.agreement.time(), PlanRun::is_open),
@@ -106,16 +118,25 @@ pub(crate) struct Lines<'a> {
     view: &'a View,
     windows: SteeringWindows<'a>,
     overrides: BTreeMap<&'a ServiceId, Vec<&'a Override>>,
+    summarizer: Summarizer<'a>,
     now: Timestamp,
 }
 
 impl<'a> Lines<'a> {
-    pub(crate) fn of(view: &'a View, now: Timestamp) -> Self {
+    pub(crate) fn of(view: &'a View, now: Timestamp, has_quorum: bool) -> Self {
         let mut overrides: BTreeMap<&ServiceId, Vec<&Override>> = BTreeMap::new();
         view.overrides
             .values()
             .for_each(|one| overrides.entry(&one.service).or_default().push(one));
-        Self { view, windows: SteeringWindows::of(view), overrides, now }
+        let summarizer = Summarizer::new(view, now, has_quorum);
+        Self { view, windows: SteeringWindows::of(view), overrides, summarizer, now }
+    }
+
+    /// Like [`Self::line`], but with the full summary.
+    pub(crate) fn full_line(&self, status: &ServiceStatus, with_details: bool) -> pb::ServiceLine {
+        let summary =
+            summary::full(&self.summarizer.summarize(status), self.view, status, self.now);
+        pb::ServiceLine { summary: Some(summary), ..self.line(status, with_details) }
     }
 
     /// Returns the line of a service, without its acknowledged alerts.
@@ -124,6 +145,7 @@ impl<'a> Lines<'a> {
         pb::ServiceLine {
             windows: self.windows.covering(&status.spec).iter().map(ToString::to_string).collect(),
             details: with_details.then(|| details(self.view, status, overrides)),
+            summary: Some(summary::brief(&self.summarizer.summarize(status))),
             expired_leases: expired_leases(status),
             flapping: flapping(status, self.now),
             ..line(self.view, status, overrides)
@@ -192,7 +214,7 @@ fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::Servic
         served_standbys: count(standbys().filter(|one| is_served(status, one)).count()),
         lagging: lagging.map(|one| one.endpoint.to_string()).collect(),
         counted: Some(counted(status, orders)),
-        placement: status.guidance.placement.as_deref().map(holdfast_wire::Convert::to_proto),
+        placement: reported_placement(view, status).map(|placed| placed.to_proto()),
         fault: status.guidance.fault.as_deref().map(holdfast_wire::Convert::to_proto),
         rerouted: status.rerouting.routes.keys().map(ToString::to_string).collect(),
         family: status.selection.family.as_deref().map(holdfast_wire::Convert::to_proto),

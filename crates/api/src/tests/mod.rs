@@ -44,6 +44,7 @@ mod shares;
 mod signing;
 mod slos;
 mod steering;
+mod summary;
 mod teams;
 mod traffic;
 mod trust;

@@ -94,6 +94,7 @@ named!(
     GetClusterResponse,
     GetServiceResponse,
     GetStatusResponse,
+    ServiceSummary,
     Settings,
     GetZoneResponse,
     GetZoneSigningResponse,

@@ -1,11 +1,12 @@
 //! The audit log with its verification, and the latest events as sentences.
 
-use holdfast_present::{events, humanize};
+use holdfast_present::events::sentence::moved_because;
+use holdfast_present::{events, humanize, summary};
 use holdfast_types::Timestamp;
 use holdfast_wire::pb::v1 as pb;
 use pb::event::Event;
 
-use super::{Shown, service_link};
+use super::{Shown, search, service_link};
 use crate::api::{Problem, rpc};
 use crate::audit_cache::Records;
 use crate::command::CommandLine;
@@ -139,7 +140,42 @@ async fn latest_of_all(visit: &Visit<'_>, title: &str, kind: &str) -> Panel {
     let mut records: Vec<_> = all.items(|it| &it.records).into_iter().map(|(_, one)| one).collect();
     records.sort_by_key(|record| std::cmp::Reverse(record.at_ms));
     let command = latest_command().option("kind", kind);
-    latest(visit, Panel::new(title).command(&command).problems(&all.problems), records)
+    records.truncate(LATEST);
+    let lines = moved_services(visit, &records).await;
+    let entries = records.iter().map(|record| entry_with_cause(record, &lines, visit.now_ms));
+    with_entries(Panel::new(title).command(&command).problems(&all.problems), entries.collect())
+}
+
+/// Returns the change of a record, if it was requested. The record does not say by what.
+fn requested_move(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged> {
+    match record.event.as_ref()?.event.as_ref()? {
+        Event::SelectionChanged(change) if change.cause() == pb::Cause::Ordered => Some(change),
+        _ => None,
+    }
+}
+
+async fn moved_services(visit: &Visit<'_>, records: &[&pb::AuditRecord]) -> Vec<pb::ServiceLine> {
+    let ids: Vec<String> = records
+        .iter()
+        .filter(|it| requested_move(it).is_some())
+        .map(|it| it.service.clone())
+        .collect();
+    if ids.is_empty() {
+        return Vec::new();
+    }
+    let request = pb::SearchServicesRequest { ids, ..<_>::default() };
+    let found = search::find(visit, request, (0, LATEST)).await;
+    found.services.into_iter().filter_map(|(_, service)| service.line).collect()
+}
+
+/// Returns the entry of a record, with the override behind it if it is a service's last move.
+fn entry_with_cause(record: &pb::AuditRecord, lines: &[pb::ServiceLine], now_ms: u64) -> Entry {
+    let mut entry = entry(record, now_ms);
+    let known = lines.iter().find_map(|line| summary::move_of(line, record));
+    if let Some((change, known)) = requested_move(record).zip(known) {
+        entry.text = moved_because(&record.service, change, &known.text);
+    }
+    entry
 }
 
 pub(super) fn latest_command() -> CommandLine {
@@ -154,6 +190,10 @@ pub(super) fn latest<'a>(
 ) -> Panel {
     let entries: Vec<Entry> =
         records.into_iter().take(LATEST).map(|it| entry(it, visit.now_ms)).collect();
+    with_entries(panel, entries)
+}
+
+fn with_entries(panel: Panel, entries: Vec<Entry>) -> Panel {
     panel.and((!entries.is_empty()).then_some(Part::Entries(entries))).or("None yet.")
 }
 

@@ -1,7 +1,7 @@
 //! The first page: what is broken, what waits for a person, and how much more the cluster can lose.
 
 use holdfast_present::impact::Burns;
-use holdfast_present::{events, humanize, notices, placement, service};
+use holdfast_present::{events, humanize, notices, placement, service, summary};
 use holdfast_wire::pb::v1 as pb;
 
 use super::search::{self, Found};
@@ -119,6 +119,7 @@ fn warnings(visit: &Visit<'_>, found: &Found) -> Vec<String> {
         let lockdown = status.lockdown.as_ref().map(events::access::lockdown);
         let mut own = Vec::from_iter(lockdown.map(|text| format!("lockdown: {text}")));
         own.extend(notices::offline_overrides(&status.node, &status.offline_orders));
+        own.extend(status.evacuations.iter().map(summary::evacuation));
         own.extend(notices::refused(status));
         own.extend(status.monitoring_stopped.map(notices::monitoring_stopped));
         own.extend(notices::unheard(&status.unheard_alerts, MOST_NAMED).map(|(text, _)| text));

@@ -1,5 +1,6 @@
 //! One service: its summary first, then its endpoints, alerts, history and configuration.
 
+use holdfast_present::summary::is_drained;
 use holdfast_present::traffic::Situation;
 use holdfast_present::{events, humanize, service};
 use holdfast_types::ServiceId;
@@ -203,7 +204,8 @@ fn endpoints(visit: &Visit<'_>, data: &ServiceData) -> Panel {
             },
         ];
         let sights = regions.iter().map(|region| sight(status, region));
-        let cells = cells.into_iter().chain(sights).chain([Cell::new(notes(data, status))]);
+        let cells =
+            cells.into_iter().chain(sights).chain([Cell::new(notes(data, &pool.name, status))]);
         grid.push(cells).push(drain(data, &format!("endpoint/{}", endpoint.name), &endpoint.name));
     }
     let panel = Panel::new("Endpoints").command(&CommandLine::of("status").name(id)).table(grid);
@@ -230,7 +232,7 @@ fn sight(status: &pb::EndpointStatus, region: &str) -> Cell {
     })
 }
 
-fn notes(data: &ServiceData, status: &pb::EndpointStatus) -> String {
+fn notes(data: &ServiceData, pool: &str, status: &pb::EndpointStatus) -> String {
     let opinions = || status.checks.iter().flat_map(|check| &check.opinions);
     let mut notes =
         Vec::from_iter(opinions().find_map(|it| it.failure.as_ref()).map(events::failure));
@@ -247,11 +249,8 @@ fn notes(data: &ServiceData, status: &pb::EndpointStatus) -> String {
             format!("lease {}{}", lease.id, if lease.expired { " expired" } else { "" })
         }),
     );
-    let is_drained = data.now.drains().any(|(_, scope)| {
-        data.now.covered(&scope).iter().any(|one| one.name.as_str() == status.endpoint)
-    });
     let flags = [
-        (is_drained, "drained"),
+        (is_drained(&data.now.line, pool, &status.endpoint), "drained"),
         (status.ejected, "ejected"),
         (status.flapping_until_ms.is_some_and(|until| until > data.now.at_ms), "flapping"),
         (status.stale, "stale health status"),

@@ -2,10 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_failover::overrides::with_ticket;
 use holdfast_present::events::{self, sentence};
-use holdfast_present::traffic::{self, Goal, Purpose};
-use holdfast_present::{humanize, service};
+use holdfast_present::traffic::{self, Goal};
+use holdfast_present::{humanize, service, summary};
 use holdfast_wire::pb::v1 as pb;
 
 use super::ServiceData;
@@ -13,7 +12,7 @@ use super::services::{notes, shown_name};
 use crate::pulse::Pulse;
 use crate::view::{Cell, Link, PoolCard, Shade, Style, Summary, time};
 
-/// Most failures, overrides and pools that it names; the panels below have all.
+/// Most failures and pools that it names; the panels below have all.
 const MOST_NAMED: usize = 3;
 const MOST_POOLS: usize = 4;
 
@@ -42,9 +41,8 @@ fn stale(mut summary: Summary) -> Summary {
 
 /// Returns the preferred pool and the serving one, if they differ.
 fn away(data: &ServiceData) -> Option<(&str, &str)> {
-    let (preferred, current) = (data.now.preferred()?, data.now.current()?);
-    (current.priority > preferred.priority)
-        .then_some((preferred.name.as_str(), current.name.as_str()))
+    let line = &data.now.line;
+    line.summary.as_ref()?.away_from.as_deref().zip(line.active.as_deref())
 }
 
 fn headline(data: &ServiceData, state: &str) -> String {
@@ -123,31 +121,19 @@ fn blocked(data: &ServiceData) -> Option<String> {
     Some(format!("Traffic does not move to {wanted}{left}, because {why}"))
 }
 
-/// Returns what users, plans and drills have done, and whatever else is unusual.
+/// Returns the agent's summary, and whatever else is unusual.
 fn interventions(data: &ServiceData) -> Vec<String> {
-    let left = |until: u64| time::length(until.saturating_sub(data.now.at_ms));
-    let overrides = data.now.overrides.iter().take(MOST_NAMED).map(|one| {
-        let (reason, left) = (with_ticket(&one.reason, &one.ticket), left(one.expires_at_ms));
-        let what = humanize::order(one.order.as_ref());
-        match Purpose::of(one) {
-            Purpose::Failover => format!("{} made a {reason}; it expires in {left}", one.actor),
-            Purpose::Maintenance => {
-                format!("{} set {what}, which expires in {left}: {reason}", one.actor)
-            }
-        }
-    });
-    let mut all: Vec<String> = overrides.collect();
-    all.dedup();
-    let blocked = data.now.status.blocked.as_ref().map(pb::Blocked::reason);
-    let paused =
-        data.now.paused_until_ms.filter(|_| blocked != Some(pb::BlockReason::Paused)).map(left);
-    all.extend(paused.map(|left| format!("Automatic failover is paused for another {left}")));
-    let rest = pb::ServiceLine {
+    let mut rest = pb::ServiceLine {
         blocked: data.now.line.writer.as_ref().map_or(0, |_| data.now.line.blocked),
-        overrides: 0,
         served_down: 0,
         ..data.now.line.clone()
     };
+    // The notes must not repeat it.
+    let summary = rest.summary.as_mut().map(std::mem::take).unwrap_or_default();
+    let mut all = summary::sentences(&summary, data.now.at_ms);
+    for initial in all.iter_mut().filter_map(|sentence| sentence.get_mut(..1)) {
+        initial.make_ascii_uppercase();
+    }
     all.extend(Some(notes(&rest, data.now.at_ms)).filter(|notes| notes != "-"));
     all
 }

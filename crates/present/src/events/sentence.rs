@@ -102,13 +102,18 @@ fn paused(what: &str, pause: &pb::Pause) -> String {
 fn moved(service: &str, e: &pb::SelectionChanged) -> String {
     let why = match e.cause() {
         pb::Cause::Declared => "its configuration changed",
-        pb::Cause::Ordered => "of a manual move, an override or a maintenance window",
+        pb::Cause::Ordered => "the move was requested",
         pb::Cause::Failed => "the endpoints it was serving are down",
         pb::Cause::Recovered => "endpoints recovered",
         pb::Cause::Judged => "a new endpoint came up for the first time",
         pb::Cause::Load => "its load or its capacity changed",
         pb::Cause::Unspecified => "of a cause that this version does not know",
     };
+    moved_because(service, e, why)
+}
+
+/// Describes a change of the answer whose cause is known from elsewhere.
+pub fn moved_because(service: &str, e: &pb::SelectionChanged, why: &str) -> String {
     let way = match (place(e.before.as_ref()), place(e.after.as_ref())) {
         (Some(before), Some(after)) => format!("moved from {before} to {after}"),
         _ => format!("now resolves to {}", answer(e.after.as_ref())),

@@ -1,6 +1,6 @@
 //! `holdfast explain`: why a service has its DNS answer, now or at a past time.
 //!
-//! The default output is a [`Summary`] of at most five lines and a table. `-o wide` adds the full
+//! The default output is a [`Summary`] of at most six lines and a table. `-o wide` adds the full
 //! reasoning: the agent's tree for the present, and the audit records for the past.
 
 mod endpoints;

@@ -13,6 +13,7 @@ use std::time::Duration;
 use holdfast_failover::overrides::with_ticket;
 use holdfast_present::notices::{abstentions, overdue, refused, unled, waiting};
 use holdfast_present::service::{counted, notes};
+use holdfast_present::summary;
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
@@ -25,7 +26,7 @@ use crate::command::recovery::{plan, safety};
 use crate::command::resources::history;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Cell, Page, Table, json};
+use crate::output::{Cell, Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::{
     last_contact, look_again, note_age, read_in_silence, report_age, report_unknown_age,
@@ -106,6 +107,11 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let seen = Seen { now, stale, waited: client.within(PATIENCE) };
     let mut page = page(&answer, cluster.as_ref(), seen);
     if let Some(detail) = &detail {
+        for summary in answer.services.iter().filter_map(|line| line.summary.as_ref()) {
+            let sentences = summary::sentences(summary, now);
+            let lines: Vec<_> = sentences.iter().map(|sentence| shown(sentence)).collect();
+            page = page.text(format!("\n{}", lines.join("\n")));
+        }
         page = detail.show(page);
     }
     let off = safety::switches_off(&client).await.into_iter();
@@ -125,8 +131,13 @@ async fn fetch(
     let details = details || !args.selector.is_empty();
     let asked =
         read_in_silence(client, "show the status", args.stale, async |channel, consistency| {
-            let message =
-                pb::GetStatusRequest { consistency, namespace: namespace.clone(), details };
+            let service = args.only.as_ref().map(ToString::to_string).unwrap_or_default();
+            let message = pb::GetStatusRequest {
+                consistency,
+                namespace: namespace.clone(),
+                details,
+                service,
+            };
             status(channel).get_status(client.request(message)).await
         });
     let (mut answer, stale) = asked.await?;
@@ -249,6 +260,7 @@ fn headline(
     }
     let automation = match (&answer.pause, answer.pauses.is_empty()) {
         (Some(_), _) => "PAUSED",
+        _ if !answer.quorum => "NO QUORUM",
         (None, false) => "PARTLY PAUSED",
         (None, true) => "on",
     };
@@ -284,6 +296,7 @@ fn warnings(
     warnings.extend(offline_status::warnings(&answer.node, &answer.offline_orders));
     warnings.extend(cluster.and_then(crate::placement::weakness));
     warnings.extend(refused(answer));
+    warnings.extend(answer.evacuations.iter().map(summary::evacuation));
     warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {
         warnings.push(format!(
@@ -414,6 +427,12 @@ mod tests {
             (holdfast incident close NUMBER TEXT)\n";
         assert!(text.contains(full), "{text}");
         assert!(text.contains("AUTOMATION: PAUSED"), "{text}");
+    }
+
+    #[test]
+    fn automation_is_not_on_without_a_quorum() {
+        let answer = pb::GetStatusResponse { quorum: false, ..answer() };
+        assert!(headline(&answer, None, PATIENCE).ends_with("AUTOMATION: NO QUORUM"));
     }
 
     #[test]

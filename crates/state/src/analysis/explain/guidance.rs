@@ -1,4 +1,4 @@
-//! Explains what safety rules, and faults that are not detected yet, do to a service.
+//! Explains what drills, runs and safety rules do to a service without an override record.
 
 use alloc::format;
 use alloc::vec::Vec;
@@ -10,9 +10,13 @@ use super::Reason;
 use crate::rule_against_move;
 use crate::view::View;
 
-/// Explains the undetected fault, and each safety rule that holds something back.
+/// Explains a run's TTL, the undetected fault, and each safety rule that holds something back.
 pub(super) fn reasons(view: &View, status: &ServiceStatus) -> Vec<Reason> {
     let (id, guidance) = (&status.spec.id, &status.guidance);
+    let ttl = guidance.ttl_lowered_by.iter().map(|run| {
+        let text = format!("override by run {run}: lower_ttl, until the run ends");
+        Reason::new("override", "lower_ttl", text).fact("run", run)
+    });
     let undetected = guidance.probe_fault.iter().map(|fault| {
         let text = format!("{fault}; clients move once a quorum of observers has detected that");
         Reason::new("fault", "waiting", text).fact("expires_at", fault.until)
@@ -26,5 +30,5 @@ pub(super) fn reasons(view: &View, status: &ServiceStatus) -> Vec<Reason> {
         let text = format!("safety rule {} blocks the failover: {}", refusal.rule, refusal.problem);
         Reason::new("safety_rule", "in_force", text).fact("rule", &refusal.rule)
     });
-    undetected.chain(withheld).chain(holds).collect()
+    ttl.chain(undetected).chain(withheld).chain(holds).collect()
 }

@@ -1,7 +1,10 @@
 //! Finds a service's last failover in the audit log, and says why it happened.
 
+use holdfast_failover::decision::Cause;
 use holdfast_failover::overrides::with_ticket;
 use holdfast_failover::placement::GuidanceChange;
+use holdfast_present::summary::move_of;
+use holdfast_state::analysis::summary::describe_cause;
 use holdfast_types::ServiceId;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -40,7 +43,12 @@ pub(super) fn failover(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged
 }
 
 /// Describes the last failover, searching one page of the log so that the command stays fast.
-pub(super) async fn latest(client: &Client, id: &ServiceId, now: u64) -> Result<String, Failure> {
+pub(super) async fn latest(
+    client: &Client,
+    id: &ServiceId,
+    line: &pb::ServiceLine,
+    now: u64,
+) -> Result<String, Failure> {
     let filter = pb::AuditFilter { service: id.to_string(), ..Default::default() };
     let changes = pb::AuditFilter { kind: "selection.changed".to_owned(), ..filter.clone() };
     let changes = newest(client, changes).await?;
@@ -62,7 +70,7 @@ pub(super) async fn latest(client: &Client, id: &ServiceId, now: u64) -> Result<
     let before = pb::AuditFilter { last_sequence: Some(record.sequence), ..filter };
     let mut before = newest(client, before).await?.records;
     before.reverse();
-    Ok(describe(record, &before, now).unwrap_or_default())
+    Ok(describe(record, &before, move_of(line, record), now).unwrap_or_default())
 }
 
 async fn newest(
@@ -80,9 +88,12 @@ async fn newest(
 }
 
 /// When, where to and why; `None` if the record is no failover. `earlier` has the oldest first.
+///
+/// `known` is the agent's summary of the same move.
 pub(super) fn describe(
     record: &pb::AuditRecord,
     earlier: &[pb::AuditRecord],
+    known: Option<&pb::MoveSummary>,
     now: u64,
 ) -> Option<String> {
     let change = failover(record)?;
@@ -106,9 +117,13 @@ pub(super) fn describe(
         _ => {
             let entry = earlier.iter().filter(|one| one.index == record.index);
             let mut why: Vec<String> = failures(&left, earlier).into_iter().collect();
-            why.extend(entry.filter_map(|one| intervention(event(one)?)));
+            why.extend(known.map(|known| known.text.clone()));
+            // Only the audit log knows who ended an override.
+            if known.is_none_or(|known| known.ended) {
+                why.extend(entry.filter_map(|one| intervention(event(one)?)));
+            }
             if why.is_empty() {
-                why.push("a switchover, maintenance window, plan or drill".to_owned());
+                why.push(describe_cause(Cause::Ordered).to_owned());
             }
             listed(&why)
         }

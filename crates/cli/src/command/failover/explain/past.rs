@@ -239,7 +239,8 @@ impl Replay {
         let ttl = status.ttl.map(|ttl| ttl.served_ms).or(spec.dns.map(|dns| dns.ttl_ms));
         let ttl = ttl.map_or("unknown".to_owned(), humanize::seconds);
         let last = self.failover.as_ref();
-        let last = last.and_then(|(record, before)| failovers::describe(record, before, at.0));
+        let last =
+            last.and_then(|(record, before)| failovers::describe(record, before, None, at.0));
         Summary {
             service: id.to_string(),
             state: match (is_answered, has_writer) {
@@ -250,6 +251,7 @@ impl Replay {
             cause: if has_writer { cause } else { format!("no writer; {cause}") },
             dns: format!("{name} answered {answer}, TTL {ttl}"),
             last_failover: last.unwrap_or_else(|| "none in the audit log".to_owned()),
+            automatic_failover: None,
             notes,
             next_step: format!("holdfast events --service {id} --until {at}"),
             endpoints: rows,

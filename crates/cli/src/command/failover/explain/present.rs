@@ -10,7 +10,6 @@ use super::{Args, Summary, failovers};
 use crate::client::{Client, registry, status};
 use crate::command::failover::service::explained;
 use crate::command::failover::status::{state, strain};
-use crate::command::failover::traffic::FAILOVER_REASON;
 use crate::command::zones::dns::preview;
 use crate::failure::Failure;
 use crate::humanize;
@@ -89,7 +88,7 @@ pub(super) async fn page(
     };
     let facts = Facts { is_wide: format == Format::Wide, ..facts };
     // The rest is still useful where the audit store is broken.
-    let last_failover = failovers::latest(client, id, facts.now).await;
+    let last_failover = failovers::latest(client, id, &facts.line, facts.now).await;
     let last_failover = last_failover.unwrap_or_else(|why| format!("unknown ({})", why.message()));
     let mut summary = Summary { last_failover, ..facts.summary(via) };
     if let Some(as_of) = client.as_of().get() {
@@ -100,7 +99,9 @@ pub(super) async fn page(
     if facts.is_wide && !summary.notes.is_empty() {
         summary.notes = vec![summary.notes.join("; ")];
     }
-    let page = summary.page(json::of(&answer), "", "is");
+    let mut data = json::of(&answer);
+    data["service_summary"] = facts.line.summary.as_ref().map(json::of).unwrap_or_default();
+    let page = summary.page(data, "", "is");
     Ok(match format {
         Format::Wide => page.text(format!("\n{}", tree(&facts.reason, true))),
         _ => page,
@@ -124,6 +125,7 @@ async fn read(
     let all = read_in_silence(client, &what, stale, async |channel, consistency| {
         let mut message = pb::GetStatusRequest { consistency, ..Default::default() };
         message.namespace = id.namespace().to_owned();
+        message.service = id.to_string();
         status(channel).get_status(client.request(message)).await
     });
     let (all, spec) = (all.await?.0, entry.spec.unwrap_or_default());
@@ -146,6 +148,15 @@ async fn read(
 
 fn fact<'a>(reason: &'a pb::Reason, name: &str) -> Option<&'a str> {
     reason.facts.iter().find(|fact| fact.name == name).map(|fact| fact.value.as_str())
+}
+
+/// The command that ends an override. An agent of an earlier release reports only its id.
+fn undo(reason: &pb::Reason) -> Option<String> {
+    let id = fact(reason, "override")?;
+    Some(match fact(reason, "ends_by") {
+        Some(command) => format!("to end override {id}: {command}"),
+        None => format!("to end override {id}: holdfast override clear {id}"),
+    })
 }
 
 /// The text of a reason without its next step, which has a line of its own.
@@ -172,6 +183,7 @@ impl Facts {
             cause: causes.join("; "),
             dns: self.dns(via),
             last_failover: String::new(),
+            automatic_failover: self.automatic_failover(),
             notes: self.notes(),
             next_step: self.next_step(&rows).replace("SERVICE", &self.spec.id),
             endpoints: rows,
@@ -235,47 +247,32 @@ impl Facts {
         text
     }
 
-    fn notes(&self) -> Vec<String> {
-        let mode = self.spec.failover.as_ref().map(pb::FailoverRules::mode);
-        let guardrail = match (&self.status.blocked, mode) {
-            (Some(it), _) => {
-                let left = it.until_ms.map(|until| until.saturating_sub(self.now));
-                let left = left.map(|left| format!(" for another {}", humanize::duration(left)));
-                Some(blocked(it.wanted.as_ref(), it.reason, "is") + &left.unwrap_or_default())
-            }
-            (None, Some(pb::Mode::Enforce | pb::Mode::Unspecified) | None) => None,
-            (None, Some(mode)) => {
-                let mode = humanize::mode(mode as i32);
-                Some(format!("failover.mode is {mode}, so failover is not automatic"))
-            }
-        };
-        let mut notes: Vec<String> = self.noted().map(without_next_step).collect();
-        // A block must not be among the notes that are left out.
-        let place = if self.status.blocked.is_some() { notes.len().min(1) } else { notes.len() };
-        notes.splice(place..place, guardrail);
-        notes
+    fn automatic_failover(&self) -> Option<String> {
+        if let Some(summary) = &self.line.summary {
+            return summary.failover.as_ref().map(|readiness| readiness.text.clone());
+        }
+        // An agent of an earlier release reports only the mode.
+        match self.spec.failover.as_ref()?.mode() {
+            pb::Mode::Enforce | pb::Mode::Unspecified => None,
+            mode => Some(format!("not ready: failover.mode is {}", humanize::mode(mode.into()))),
+        }
     }
 
-    /// The command that ends an override.
-    fn undo(&self, one: &pb::Reason) -> Option<String> {
-        Some(match one.outcome.as_str() {
-            "drain" if one.text.contains(FAILOVER_REASON) => {
-                "to end the manual failover: holdfast failback SERVICE".to_owned()
-            }
-            "drain" if self.reasons(("override", "drain")).count() > 1 => {
-                "to end a drain: holdfast undrain SERVICE ENDPOINT-OR-POOL".to_owned()
-            }
-            "drain" => "to end the drain: holdfast undrain SERVICE".to_owned(),
-            _ => format!(
-                "to remove the override: holdfast override clear {}",
-                fact(one, "override")?
-            ),
-        })
+    fn notes(&self) -> Vec<String> {
+        let mut notes: Vec<String> = self.noted().map(without_next_step).collect();
+        if let Some(it) = &self.status.blocked {
+            let left = it.until_ms.map(|until| until.saturating_sub(self.now));
+            let left = left.map(|left| format!(" for another {}", humanize::duration(left)));
+            let note = blocked(it.wanted.as_ref(), it.reason, "is") + &left.unwrap_or_default();
+            // A block must not be among the notes that are left out.
+            notes.insert(notes.len().min(1), note);
+        }
+        notes
     }
 
     fn next_step(&self, rows: &[Row]) -> String {
         let details = if self.is_wide { "see below" } else { "holdfast explain SERVICE -o wide" };
-        let clear = self.reasons(("override", "")).find_map(|one| self.undo(one));
+        let clear = self.reasons(("override", "")).find_map(undo);
         let blocks = self.reason.children.iter().filter(|one| one.outcome == "blocked");
         let advice = blocks.chain(self.noted()).find_map(|one| fact(one, "next_step"));
         let advice = advice.filter(|next| !next.contains("explain")).map(str::to_owned);

@@ -1,4 +1,4 @@
-//! The short form of an explanation: at most five lines and a table.
+//! The short form of an explanation: at most six lines and a table.
 
 use holdfast_wire::pb::v1 as pb;
 use serde::Serialize;
@@ -20,6 +20,8 @@ pub(super) struct Summary {
     pub(super) cause: String,
     pub(super) dns: String,
     pub(super) last_failover: String,
+    /// Whether it would fail over now; unknown for the past.
+    pub(super) automatic_failover: Option<String>,
     /// What blocks or overrides a failover, the most important first.
     pub(super) notes: Vec<String>,
     pub(super) next_step: String,
@@ -36,6 +38,7 @@ impl Summary {
             format!("dns: {dns}"),
             format!("last failover: {last_failover}"),
         ];
+        lines.extend(self.automatic_failover.iter().map(|it| format!("automatic failover: {it}")));
         if !notes.is_empty() {
             lines.push(format!("note: {}", listed(notes)));
         }

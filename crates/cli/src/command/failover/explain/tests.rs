@@ -104,6 +104,15 @@ fn a_blocked_failover_has_its_cause_its_guardrail_and_its_next_step() {
 }
 
 #[test]
+fn an_older_agent_is_never_reported_as_ready_to_fail_over() {
+    let mut facts = facts();
+    assert_eq!(facts.summary(None).automatic_failover, None);
+    facts.spec.failover.get_or_insert_default().set_mode(pb::Mode::Observe);
+    let text = printed(&facts.summary(None));
+    assert!(text.contains("automatic failover: not ready: failover.mode is observe"), "{text}");
+}
+
+#[test]
 fn each_address_family_has_its_own_answer() {
     let mut facts = facts();
     let mut answer = selection("eu", "e1").expect("a selection");
@@ -278,7 +287,7 @@ fn a_held_failover_of_ipv6_ignores_endpoints_that_left_while_healthy() {
         failed(5, &["x4"], &["e4"]),
         failed(6, &["e4"], &["e4", "u6"]),
     ];
-    let text = super::failovers::describe(&records[5], &records, 0).expect("a failover");
+    let text = super::failovers::describe(&records[5], &records, None, 0).expect("a failover");
     assert!(text.ends_with(": e6 failed check web"), "{text}");
 }
 
@@ -286,6 +295,6 @@ fn a_held_failover_of_ipv6_ignores_endpoints_that_left_while_healthy() {
 fn a_held_failover_of_ipv6_names_the_endpoint_that_was_withdrawn() {
     let down = went_down(1, "e6");
     let records = [down, failed(1, &["e4", "e6"], &["e4"]), failed(2, &["e4"], &["e4", "u6"])];
-    let text = super::failovers::describe(&records[2], &records, 0).expect("a failover");
+    let text = super::failovers::describe(&records[2], &records, None, 0).expect("a failover");
     assert!(text.ends_with(": e6 failed check web"), "{text}");
 }

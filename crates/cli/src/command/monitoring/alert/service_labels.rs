@@ -50,7 +50,8 @@ async fn stored(id: &ServiceId, session: &Session, stale: bool) -> Result<Labels
     let client = session.client()?;
     let all = read_in_silence(&client, "read the status", stale, async |channel, consistency| {
         let namespace = id.namespace().to_owned();
-        let message = pb::GetStatusRequest { consistency, namespace, details: true };
+        let message =
+            pb::GetStatusRequest { consistency, namespace, details: true, ..Default::default() };
         status(channel).get_status(client.request(message)).await
     });
     let (all, name) = (all.await?.0, id.to_string());

@@ -1,0 +1,139 @@
+//! Renders the summary that the agent computes for a service.
+
+use holdfast_wire::pb::v1 as pb;
+
+use crate::humanize;
+
+/// Most overrides in the notes of a service.
+const MAX_OVERRIDES: usize = 3;
+/// Most pools, endpoints or windows that the notes name.
+const MAX_NAMES: usize = 2;
+
+/// Returns short notes for a list: what steers the service, and why it would not fail over.
+pub fn notes(line: &pb::ServiceLine) -> Vec<String> {
+    let Some(summary) = &line.summary else { return notes_of_older_agent(line) };
+    let mut overrides: Vec<String> = Vec::new();
+    for note in summary.overrides.iter().filter_map(override_note) {
+        if !overrides.contains(&note) {
+            overrides.push(note);
+        }
+    }
+    let away_from = summary.away_from.as_ref().filter(|_| overrides.is_empty());
+    let mut notes = Vec::from_iter(away_from.map(|pool| format!("failed over from {pool}")));
+    notes.extend((!overrides.is_empty()).then(|| humanize::first(&overrides, MAX_OVERRIDES)));
+    let mut obstacles = summary.failover.iter().flat_map(pb::FailoverReadiness::obstacles);
+    notes.extend(obstacles.find_map(obstacle_note));
+    notes
+}
+
+fn override_note(summary: &pb::OverrideSummary) -> Option<String> {
+    use pb::OverrideSource as Source;
+    let record = summary.record.as_ref()?;
+    let name = &record.name;
+    let targets = if record.pools.is_empty() { &record.endpoints } else { &record.pools };
+    let targets = humanize::first(targets, MAX_NAMES);
+    let is_drain = record.effect() == pb::OverrideEffect::Drain;
+    let note = match record.source() {
+        Source::Pause | Source::Failback => return None,
+        Source::Failover if is_drain => format!("manual failover from {targets}"),
+        Source::Failover => format!("manual failover to {targets}"),
+        Source::Evacuation if is_drain => format!("evacuation of {name}"),
+        Source::Evacuation => format!("evacuation to {targets}"),
+        Source::Maintenance => format!("maintenance {name}"),
+        Source::Plan => format!("pinned by plan {name}"),
+        Source::Drill => format!("fault of drill {name}"),
+        Source::Operator | Source::Unspecified => {
+            let argument = record.ttl_ms.map_or(targets, humanize::seconds);
+            format!("{} {argument}", humanize::effect(record.effect))
+        }
+    };
+    Some(match summary.state() {
+        pb::OverrideState::Outranked => format!("{note} (outranked)"),
+        pb::OverrideState::Unmet => format!("{note} (unmet)"),
+        pb::OverrideState::Effective | pb::OverrideState::Unspecified => note,
+    })
+}
+
+fn obstacle_note(obstacle: pb::FailoverObstacle) -> Option<String> {
+    use pb::FailoverObstacle::{NoHealthyStandby, NoQuorum, NoStandby, WarmUp};
+    let words = || humanize::failover_obstacle(obstacle.into()).replace('_', " ");
+    match obstacle {
+        // A list shows these in its heading and its count of endpoints.
+        NoQuorum | WarmUp | NoStandby => None,
+        NoHealthyStandby => Some(words()),
+        _ => Some(format!("no automatic failover ({})", words())),
+    }
+}
+
+/// An agent of an earlier release reports which overrides exist, but not their state.
+fn notes_of_older_agent(line: &pb::ServiceLine) -> Vec<String> {
+    let mut notes = Vec::new();
+    if line.overrides > 0 {
+        notes.push(humanize::count(line.overrides as usize, "override"));
+    }
+    notes.extend(line.placement.iter().map(|placed| format!("pinned by plan {}", placed.plan)));
+    notes.extend(line.fault.iter().map(|fault| format!("fault of drill {}", fault.drill)));
+    notes.extend(line.windows.iter().take(MAX_NAMES).map(|name| format!("maintenance {name}")));
+    if line.windows.len() > MAX_NAMES {
+        let more = humanize::count(line.windows.len() - MAX_NAMES, "more window");
+        notes.push(format!("{more} (holdfast maintenance list)"));
+    }
+    notes
+}
+
+/// Returns a full summary as sentences: the last move, each override, and the failover readiness.
+pub fn sentences(summary: &pb::ServiceSummary, now: u64) -> Vec<String> {
+    let last_move = summary.last_move.iter().map(|last| {
+        format!("traffic moved {} ago, because {}", humanize::since(now, last.at_ms), last.text)
+    });
+    let overrides = summary.overrides.iter().map(|it| it.text.clone());
+    let failover = summary.failover.iter().map(|it| format!("automatic failover is {}", it.text));
+    last_move.chain(overrides).chain(failover).collect()
+}
+
+/// Returns the last move of a service if an override caused it, and this record is about it.
+pub fn move_of<'a>(
+    line: &'a pb::ServiceLine,
+    record: &pb::AuditRecord,
+) -> Option<&'a pb::MoveSummary> {
+    let pb::event::Event::SelectionChanged(change) = record.event.as_ref()?.event.as_ref()? else {
+        return None;
+    };
+    let last = line.summary.as_ref()?.last_move.as_ref()?;
+    (line.id == record.service && line.epoch == change.epoch && last.by.is_some()).then_some(last)
+}
+
+/// Returns `true` if an override drains an endpoint of a pool.
+pub fn is_drained(line: &pb::ServiceLine, pool: &str, endpoint: &str) -> bool {
+    line.summary
+        .iter()
+        .flat_map(|summary| &summary.overrides)
+        .filter(|it| it.state() == pb::OverrideState::Effective)
+        .filter_map(|it| it.record.as_ref())
+        .filter(|record| record.effect() == pb::OverrideEffect::Drain)
+        .any(|record| {
+            record.pools.iter().any(|it| it == pool)
+                || record.endpoints.iter().any(|it| it == endpoint)
+        })
+}
+
+/// Describes an evacuation in force, with the command that ends it.
+pub fn evacuation(evacuation: &pb::EvacuationSummary) -> String {
+    let pb::EvacuationSummary { region, to, actor, reason, .. } = evacuation;
+    if evacuation.returning {
+        return format!(
+            "region {region} has not fully returned from its evacuation (holdfast plan status)"
+        );
+    }
+    let mut text = format!("region {region} is EVACUATED");
+    text.extend(to.iter().map(|to| format!(" to {to}")));
+    text += &format!(" since {}", humanize::moment(evacuation.started_at_ms));
+    if !actor.is_empty() {
+        text += &format!(" by {actor}: {reason}");
+    }
+    if evacuation.remaining > 0 {
+        let services = humanize::count(evacuation.remaining as usize, "service");
+        text += &format!("; it still serves {services}");
+    }
+    format!("{} (holdfast region return {region})", crate::sanitize::shown(&text))
+}
