@@ -35,7 +35,9 @@ impl ServiceState {
 /// Returns the outage that clients of a service have. Most clients of IPv6 can fall back to IPv4.
 pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
     let (served, family) = (&service.selection.served, service.failing_family(data));
-    let fails = |name| service.is_down(name) || service.excludes_by_role(name);
+    // The verdict on an ejected endpoint comes and goes, but its page must not.
+    let is_ejected = |name| service.endpoints.get(name).is_some_and(|endpoint| endpoint.ejected);
+    let fails = |name| service.is_down(name) || is_ejected(name) || service.excludes_by_role(name);
     let dead = served.iter().filter(|one| fails(&one.endpoint)).count();
     let is_whole = service.selection.refused || dead > 0 && dead == served.len();
     if is_whole
