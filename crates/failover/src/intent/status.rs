@@ -1,10 +1,10 @@
 //! Compares an override record with the answer: it is effective, outranked or unmet.
 
-use holdfast_types::spec::Service;
+use holdfast_types::spec::{Endpoint, Pool, Service};
 
 use super::{Intent, IntentEffect};
 use crate::decision::{Basis, Selection, Served};
-use crate::pipeline::pin_in_force;
+use crate::pipeline::{avoidance, pin_in_force};
 
 /// Whether the answer follows a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,7 +37,8 @@ impl Intent {
         self.selector.covers(&served.pool, &served.endpoint)
     }
 
-    fn is_followed(&self, answer: &Selection) -> bool {
+    /// Returns `true` if an answer is as the record asks.
+    pub fn is_followed(&self, answer: &Selection) -> bool {
         let is_served = answer.served.iter().any(|served| self.selects(served));
         let is_active = answer.active.iter().all(|pool| self.selector.covers_pool(pool));
         match self.effect {
@@ -75,7 +76,9 @@ impl Intent {
             _ => all.iter().filter(|other| other.obstacle.is_none()).rfind(|other| {
                 let is_as_strong = other.precedence() >= self.precedence();
                 match other.effect {
-                    IntentEffect::Avoid | IntentEffect::ForceDown => self.overlaps(other, spec),
+                    IntentEffect::Avoid | IntentEffect::ForceDown => {
+                        self.is_emptied_by(other, all, spec)
+                    }
                     IntentEffect::Prefer | IntentEffect::Share(_) => {
                         is_as_strong && other.owner != self.owner && other.is_followed(answer)
                     }
@@ -85,9 +88,20 @@ impl Intent {
         }
     }
 
-    fn overlaps(&self, other: &Self, spec: &Service) -> bool {
-        spec.endpoints().any(|(pool, endpoint)| {
-            [self, other].iter().all(|it| it.selector.covers(&pool.name, &endpoint.name))
-        })
+    /// Returns `true` if `other` helps to keep each pool that this record asks for below `min_up`.
+    fn is_emptied_by(&self, other: &Self, all: &[Self], spec: &Service) -> bool {
+        let mut wanted = spec.pools.iter().filter(|pool| self.selector.covers_pool(&pool.name));
+        let is_emptied = |pool: &Pool| {
+            let is_left = |endpoint: &&Endpoint| {
+                let mut forced = all.iter().filter(|it| it.applies(IntentEffect::ForceDown));
+                avoidance(all, &pool.name, &endpoint.name).is_none()
+                    && !forced.any(|it| it.selector.covers(&pool.name, &endpoint.name))
+            };
+            pool.endpoints.iter().filter(is_left).count() < usize::from(pool.min_up)
+        };
+        wanted.clone().all(is_emptied)
+            && wanted.any(|pool| {
+                pool.endpoints.iter().any(|it| other.selector.covers(&pool.name, &it.name))
+            })
     }
 }

@@ -177,7 +177,7 @@ impl State {
                 service.guidance.shifted_at = Some(at);
             }
             if *data.logic_version >= OVERRIDE_RECORDS {
-                service.note_move(cause, from.active.clone(), former_records);
+                service.note_move(cause, &from, former_records);
             }
             let event = Event::SelectionChanged {
                 epoch: service.epoch,

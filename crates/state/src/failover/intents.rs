@@ -10,14 +10,14 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::Cause;
+use holdfast_failover::decision::{Cause, Selection};
 use holdfast_failover::intent::{
     Intent, IntentEffect, IntentObstacle, IntentOwner, IntentSelector, LastMove, Precedence,
 };
 use holdfast_failover::pauses::pauses_of;
 use holdfast_failover::ttl::short_ttl;
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec};
-use holdfast_types::id::{PoolName, ResourceName, RunId};
+use holdfast_types::id::{ResourceName, RunId};
 use holdfast_types::spec::Service;
 
 use crate::{ServiceState, State};
@@ -199,7 +199,7 @@ impl ServiceState {
     }
 
     /// Records what has changed the answer, given the records of the decision before.
-    pub(super) fn note_move(&mut self, cause: Cause, from: Option<PoolName>, former: &[Intent]) {
+    pub(super) fn note_move(&mut self, cause: Cause, from: &Selection, former: &[Intent]) {
         if matches!(cause, Cause::Declared | Cause::Judged) {
             if self.guidance.last_move.is_some() {
                 self.guidance.last_move = None;
@@ -210,12 +210,14 @@ impl ServiceState {
         let ended = former.iter().filter(|it| !present.contains(it)).map(|it| (it, true));
         let begun = present.iter().filter(|it| !former.contains(it)).map(|it| (it, false));
         // A switchover changes the answer some entries after the record that asked for it.
-        let lasting = present.iter().map(|record| (record, false));
+        let is_newly_met = |it: &&Intent| !it.is_followed(from) && it.is_followed(&self.selection);
+        let lasting = present.iter().filter(is_newly_met).map(|record| (record, false));
         let by = strongest(begun).or_else(|| strongest(ended)).or_else(|| strongest(lasting));
         let by = by.filter(|_| cause == Cause::Ordered);
         let has_ended =
             by.is_some_and(|(it, has_ended)| has_ended && it.owner != IntentOwner::Failback);
         let by = by.map(|(record, _)| record.clone());
+        let from = from.active.clone();
         self.guidance.last_move = Some(Box::new(LastMove { cause, from, by, has_ended }));
     }
 }
