@@ -392,12 +392,13 @@ mod tests {
         let mut declare = |names: &[&str]| {
             let mut service = service();
             let template = service.pools[0].endpoints[0].clone();
-            let named = |(port, name): (u16, &&str)| {
+            let named = |name: &&str| {
+                let port = 8000 + u16::from(name.as_bytes()[0]);
                 let name = EndpointName::new(name).expect("a label");
                 Endpoint { name, port, ..template.clone() }
             };
             service.pools.truncate(1);
-            service.pools[0].endpoints = (8000..).zip(names).map(named).collect();
+            service.pools[0].endpoints = names.iter().map(named).collect();
             apply(&mut state, Command::ApplyService { service, if_revision: None });
             let stored = state.data.services.values().next().expect("declared");
             let all = stored.endpoints.iter();

@@ -4,16 +4,17 @@
 //! They lock no service and wait for none that cannot move. The first wave moves in the entry that
 //! starts the run.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::time::Duration;
 
 use holdfast_failover::intent::{IntentObstacle, IntentStatus};
 use holdfast_failover::placement::{EVACUATE, pools_in};
 use holdfast_ops::resource::Direction;
-use holdfast_types::id::{RegionName, ServiceId};
+use holdfast_types::id::{RegionName, RunId, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 
 use super::NEXT_ENTRY;
@@ -27,6 +28,10 @@ use crate::{ServiceState, State};
 
 /// Most services that a note names.
 const MAX_NAMED: usize = 5;
+/// Time for which a refused switchover holds its wave, because replication lag often passes.
+const SWITCHOVER_PATIENCE: Duration = Duration::from_secs(30);
+/// Time after which a return asks for a refused switchover again.
+const SWITCHOVER_RETRY: Duration = Duration::from_secs(1);
 
 impl State {
     /// Returns the region whose stored evacuation a new run would change.
@@ -60,7 +65,7 @@ impl State {
 
     /// Returns the evacuation as a run leaves it after its last wave.
     fn evacuation_after(&self, run: &PlanRun, region: &RegionName) -> Evacuation {
-        let pending = Default::default();
+        let pending = BTreeSet::new();
         match self.data.evacuations.get(region).filter(|_| run.spec.direction == Direction::Back) {
             Some(present) => Evacuation {
                 run: run.id,
@@ -119,7 +124,7 @@ impl State {
             return;
         };
         let pools = pools_in(&service.spec, region);
-        let is_own = self.data.runs.get(&holdfast_types::id::RunId(placed.run));
+        let is_own = self.data.runs.get(&RunId(placed.run));
         let is_own = is_own.is_none_or(|run| run.spec.region.as_ref() == Some(region));
         if is_own && placed.layout.drained.is_subset(&pools) {
             self.unplace(work, id, true, &format!("region {region} has returned"));
@@ -141,14 +146,14 @@ impl State {
             if !is_covered {
                 self.end_migrated_placement(work, &id, region);
             }
-            self.change_service(&id, |service, _| service.recheck = Some(now));
+            self.change_service(&id, |service, _| service.recheck = Some(now + NEXT_ENTRY));
             turn.task.until = Some(now + NEXT_ENTRY);
         }
-        let is_switching = self.writer_of(&id).is_some_and(|writer| {
-            writer.refusal.is_empty() && (writer.switchover.is_some() || !writer.published)
-        });
-        if is_switching || turn.task.until.is_some_and(|until| now < until) {
+        if turn.task.until.is_some_and(|until| now < until) {
             return Progress::Open;
+        }
+        if let Some(progress) = self.await_switchover(turn, &id, is_covered) {
+            return progress;
         }
         if !turn.undo
             && let Some((service, target)) = self.data.services.get(&id).zip(turn.target_mut())
@@ -158,14 +163,63 @@ impl State {
         Progress::Done
     }
 
+    /// Waits for the switchover that an evacuation or its end has requested, if there is one.
+    fn await_switchover(
+        &mut self,
+        turn: &mut TaskContext<'_>,
+        id: &ServiceId,
+        is_leaving: bool,
+    ) -> Option<Progress> {
+        let now = self.data.at;
+        let service = self.data.services.get(id)?;
+        let writer = service.writer.clone()?;
+        if writer.switchover.is_some() || service.switchover_refusal().is_some() {
+            turn.task.stage = 1;
+        }
+        if turn.task.stage == 0 {
+            return None;
+        }
+        if writer.refusal.is_empty() {
+            return (writer.switchover.is_some() || !writer.published).then_some(Progress::Open);
+        }
+        let is_return = !is_leaving && !turn.undo;
+        let give_up_at = turn.run.steps[turn.place].began_at + SWITCHOVER_PATIENCE;
+        if now >= give_up_at {
+            turn.run.left_out.extend(is_return.then(|| id.clone()));
+            return None;
+        }
+        turn.task.retry_at = Some(give_up_at);
+        // An evacuation keeps asking by itself, while its end asks only once.
+        let home = &turn.target()?.to;
+        if is_return
+            && writer.switchover.is_none()
+            && service.automatic.active.as_ref() != Some(home)
+        {
+            self.change_service(id, |service, _| {
+                service.make_home(home);
+                service.recheck = service.recheck.into_iter().chain([now + SWITCHOVER_RETRY]).min();
+            });
+        }
+        Some(Progress::Held(writer.refusal.clone()))
+    }
+
     /// Returns the state in which a run ends: an evacuation that left services behind has failed.
     pub(super) fn end_evacuation_run(&mut self, run: &mut PlanRun, state: RunState) -> RunState {
         let Some(region) = self.region_changed_by(run).cloned() else { return state };
         if state == RunState::RolledBack {
             self.reverse_evacuation(run, &region);
         }
-        if state != RunState::Succeeded || run.spec.direction == Direction::Back {
+        if state != RunState::Succeeded {
             return state;
+        }
+        if run.spec.direction == Direction::Back {
+            let refusal = |id: &ServiceId| Some((id.clone(), self.writer_of(id)?.refusal.clone()));
+            let Some(list) = list_of(&run.left_out.iter().filter_map(refusal).collect()) else {
+                return state;
+            };
+            run.note =
+                format!("region {region} has returned, but these need `holdfast failback`: {list}");
+            return RunState::Failed;
         }
         // Services that have nowhere to go fail the run only if there are no others.
         let immovable = run.left_out.iter().filter(|_| run.targets.is_empty());

@@ -56,21 +56,25 @@ fn a_pool_that_is_added_later_is_drained() {
 }
 
 #[test]
-fn a_service_without_another_pool_stays() {
+fn a_service_without_another_pool_stays_until_it_gets_one() {
     let mut site = evacuated();
     let mut local = declared("late");
     local.pools.truncate(1);
-    assert!(!apply(&mut site, local));
+    apply(&mut site, local);
+    site.see("late", &["eu"], ObserverState::Up);
     assert_eq!(site.serves("late"), "eu");
-    assert!(!apply(&mut site, declared("late")), "an edit moves no clients");
+    apply(&mut site, declared("late"));
+    assert_eq!(site.serves("late"), "eu", "the new pool has no verdict");
+    site.see("late", &["us"], ObserverState::Up);
+    assert_eq!(site.serves("late"), "us");
 }
 
 #[test]
-fn a_service_that_is_declared_during_the_return_is_not_left_behind() {
+fn a_dead_pool_does_not_keep_its_region_evacuated() {
     let mut site = evacuated();
     site.see("db", &["eu"], ObserverState::Down);
     site.start(eu(true)).expect("possible");
-    assert!(site.run(2).is_open());
+    assert_eq!(site.serves("db"), "us");
     assert!(!apply(&mut site, declared("late")));
 }
 

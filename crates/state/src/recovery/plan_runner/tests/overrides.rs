@@ -68,7 +68,7 @@ fn a_release_waits_for_the_return_of_its_region() {
     let mut site = site_with_release(&json!([{ "type": "switch" }]));
     site.start(region("eu", false)).expect("possible");
     site.start(RunOf::Plan(named("release"))).expect("possible");
-    site.is(RunState::Blocked, "the evacuation of eu drains");
+    assert!(site.run(2).note.contains("the evacuation of eu drains"), "{}", site.run(2).note);
     assert_eq!(site.serves("db"), "us");
     site.start(region("eu", true)).expect("possible");
     assert_eq!(site.serves("db"), "green");

@@ -139,9 +139,7 @@ fn a_thousand_services_leave_a_region_with_one_entry_for_each_wave() {
         let before = site.state.index();
         site.start(evacuation(back, Some(250))).expect("possible");
         assert!(names.iter().all(|name| site.serves(name) == served), "{served}");
-        // The answers follow the end of a placement in an entry of their own.
-        let most = if back { 9 } else { 5 };
-        assert!(site.state.index() - before <= most, "{}", site.state.index() - before);
+        assert!(site.state.index() - before <= 4, "{}", site.state.index() - before);
     }
     let refused = site.start(evacuation(true, None)).expect_err("all are back");
     assert_eq!(refused.to_string(), "region eu is not evacuated");
@@ -174,31 +172,23 @@ fn a_return_ends_the_evacuation_of_its_own_region_only() {
 }
 
 #[test]
-fn people_are_reminded_of_an_evacuation_until_its_last_service_has_returned() {
+fn people_are_reminded_of_an_evacuation_until_the_region_returns() {
     let mut site = Site::with([declared("db"), needing("shop", "db")].into());
     site.start(evacuation(false, None)).expect("possible");
     site.pass(3 * 24 * 60 * MINUTE);
     assert_eq!(site.alerts_of("Region"), ["RegionEvacuated/eu"]);
     site.see("shop", &["eu"], ObserverState::Down);
     site.start(evacuation(true, None)).expect("possible");
-    assert_eq!(site.run(2).state, RunState::Blocked, "nobody returns to a pool that is down");
-    assert_eq!(site.alerts_of("Region"), ["RegionEvacuated/eu"]);
-    site.see("shop", &["eu"], ObserverState::Up);
+    assert_eq!(site.serves("shop"), "us", "nobody returns to a pool that is down");
     assert_eq!((site.run(2).state, site.alerts_of("Region").len()), (RunState::Succeeded, 0));
 }
 
 #[test]
-fn a_person_lets_an_evacuation_go_on_without_a_service_that_has_nowhere_to_go() {
+fn an_evacuation_goes_on_without_a_service_that_has_nowhere_to_go() {
     let mut site = Site::with([declared("cart"), declared("db"), needing("shop", "db")].into());
     site.see("cart", &["us"], ObserverState::Down);
     site.start(evacuation(false, None)).expect("possible");
-    site.change(RunChange::Override);
-    site.is(RunState::Blocked, "step drain of wave 1 is blocked: cart: no other pool is up");
-    assert_eq!(["cart", "db", "shop"].map(|name| site.serves(name)), ["eu", "us", "eu"]);
-    site.change(RunChange::Override);
-    site.is(RunState::Succeeded, "");
-    site.see("cart", &["us"], ObserverState::Up);
-    site.pass(10 * MINUTE);
+    site.is(RunState::Failed, "cart: no other pool can serve");
     assert_eq!(["cart", "db", "shop"].map(|name| site.serves(name)), ["eu", "us", "us"]);
 }
 
