@@ -1,7 +1,7 @@
 //! The written rules of a selection, held against every small case.
 //!
 //! A case has a verdict for each endpoint, an order and a brake. It is decided from each state that earlier decisions
-//! leave. `docs/internals/decisions.md` has the rules of the brakes, and
+//! leave. `docs/concepts/overrides.md` has the rules of the gates, and
 //! `docs/adr/0006-who-is-heard-decides.md` those of moves.
 
 mod families;
@@ -580,4 +580,15 @@ fn every_small_case_with_one_preferred_endpoint_is_decided_as_written() {
 #[ignore = "slow; .ci/long runs it"]
 fn every_small_case_with_two_endpoints_in_each_pool_is_decided_as_written() {
     hold_rules(["e1", "e2", "u1", "u2"], 3);
+}
+
+#[test]
+fn the_manual_prints_the_table_of_precedence() {
+    let table = holdfast_failover::intent::Precedence::TABLE;
+    assert!(table.is_sorted_by(|stronger, weaker| stronger.0 > weaker.0));
+    let rows: Vec<String> =
+        (1..).zip(table).map(|(rank, (_, row))| format!("| {rank} | {row} |")).collect();
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/concepts/overrides.md");
+    let manual = std::fs::read_to_string(path).expect("the page exists");
+    assert!(manual.contains(&rows.join("\n")), "{rows:#?}");
 }
