@@ -68,11 +68,11 @@ fn a_window_pauses_automation_but_not_operators() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
     ends(sandbox, "maintenance add racks --match region=eu --effect pause --for 1h --reason r", 0);
-    prints(sandbox, "explain shop", 0, "racks pauses automatic failover");
+    prints(sandbox, "explain shop", 0, "racks pauses it");
     ends(sandbox, "override set shop --pin us --for 1h --reason r", 0);
     until(sandbox, "dns answer shop.c.test", US);
     ends(sandbox, "maintenance end racks", 0);
-    assert!(!ends(sandbox, "explain shop", 0).contains("pauses automatic failover"));
+    assert!(!ends(sandbox, "explain shop", 0).contains("racks pauses it"));
 }
 
 #[test]
