@@ -56,7 +56,7 @@ use crate::server::caller::Caller;
 use crate::server::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 142] = {
+const NEEDS: [(&str, Need); 143] = {
     use Need::{Change, Filtered, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [

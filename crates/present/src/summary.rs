@@ -137,3 +137,13 @@ pub fn evacuation(evacuation: &pb::EvacuationSummary) -> String {
     }
     format!("{} (holdfast region return {region})", crate::sanitize::shown(&text))
 }
+
+/// Returns the pools of a service that evacuations cover.
+pub fn evacuated_pools(line: &pb::ServiceLine) -> impl Iterator<Item = &String> {
+    let overrides = line.summary.iter().flat_map(|summary| &summary.overrides);
+    overrides
+        .filter_map(|one| one.record.as_ref())
+        .filter(|record| record.source() == pb::OverrideSource::Evacuation)
+        .filter(|record| record.effect() == pb::OverrideEffect::Drain)
+        .flat_map(|record| &record.pools)
+}

@@ -8,6 +8,8 @@
 //! ```text
 //! Situation ─▶ failover, failback, drain, undrain ─▶ Change ─▶ predict ─▶ execute ─▶ verify
 //! ```
+//!
+//! The console also asks [`failover`] and [`failback`] which buttons to offer, as that needs no quorum.
 
 mod change;
 mod description;

@@ -112,8 +112,7 @@ async fn plan(
     };
     let change = Description::of(&id, &dry_run)?;
     let writer = change.awaited_writer(&data.now);
-    // Whether an override lasts as long as requested depends on the time of the write.
-    let must_write = dry_run.changed || lasting.is_some();
+    let must_write = change.needs_write(&data.now, lasting);
     let api = data.api;
     let send = async move {
         if must_write {

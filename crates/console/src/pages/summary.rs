@@ -214,6 +214,7 @@ fn actions(data: &ServiceData, state: &str) -> Vec<Link> {
     }
     if let Ok(change) = traffic::failback(now)
         && let (Goal::Failback(pool), false) = (&change.goal, change.steps.is_empty())
+        && summary::evacuated_pools(&now.line).all(|name| name != pool.as_str())
     {
         actions.push(
             Link::change(format!("Fail back to {pool}"), "failback", &[service])

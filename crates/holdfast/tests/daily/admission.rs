@@ -30,7 +30,7 @@ fn one_approval_moves_traffic_past_two_pools() {
     assert!(!ends(sandbox, &approve.replace("approve", "show"), 0).contains("further steps"));
     ends(sandbox, &approve, 0);
     resolves_to(sandbox, AP);
-    prints(sandbox, "failover shop --to ap", 0, &["nothing changed"]);
+    prints(sandbox, "failover shop --to ap --for 24h", 0, &["nothing changed"]);
     let text = ends(sandbox, "failback shop --emergency urgent", 0);
     assert_eq!(text.matches("holdfast approval review").count(), 1, "{text}");
     resolves_to(sandbox, EU);

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use holdfast_state::failover::traffic::DEFAULT_DURATION;
 use holdfast_types::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
 use pb::traffic_goal::Goal as Requested;
 
-use super::{Change, DnsChange, Goal, Refusal, Scope, Situation, Step};
+use super::{Change, DnsChange, Goal, Purpose, Refusal, Scope, Situation, Step};
 use crate::humanize;
 
 /// The reason with which an agent refuses `MoveTraffic` below cluster version 19.
@@ -73,6 +74,23 @@ impl Description {
             switchover,
             dns,
         }
+    }
+
+    /// Returns `false` if the request need not be sent, which spares it an approval.
+    ///
+    /// A dry run decides at the time of the last log entry. So in an idle cluster, it can miss that
+    /// an override now ends sooner than requested.
+    pub fn needs_write(&self, now: &Situation, lasting: Option<Duration>) -> bool {
+        let (standing, wanted) = match &self.goal {
+            Goal::Failover(_) => (now.overrides.iter().find(|it| it.target.is_some()), lasting),
+            Goal::Drain(scope) => {
+                (now.drain_of(scope, Purpose::Maintenance), lasting.or(Some(DEFAULT_DURATION)))
+            }
+            Goal::Failback(_) | Goal::Undrain(_) => (None, None),
+        };
+        let left_ms = standing.map_or(0, |it| it.expires_at_ms.saturating_sub(now.at_ms));
+        let ends_early = wanted.is_some_and(|it| Duration::from_millis(left_ms) < it - it / 10);
+        !self.steps.is_empty() || ends_early
     }
 
     /// Returns the pool whose writer must accept writes before the change of an exclusive service

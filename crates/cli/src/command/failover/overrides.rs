@@ -335,6 +335,7 @@ mod tests {
             expires_at_ms: 1_800_000,
             ticket: String::new(),
             failover: false,
+            target: None,
         };
         let answer = pb::ListOverridesResponse {
             overrides: vec![one],

@@ -163,8 +163,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             check_as_confirmed(&client, &request, common, &change).await?;
         }
     }
-    // Whether an override lasts as long as requested depends on the time of the write.
-    if dry_run.changed || request.message.lasting_ms.is_some() {
+    if change.needs_write(&before, request.message.lasting_ms.map(Duration::from_millis)) {
         let response = request.send(&client).await?;
         // The response to a retry has no effects.
         change = Description::of(id, &response).unwrap_or(change);

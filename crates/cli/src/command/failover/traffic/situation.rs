@@ -25,6 +25,7 @@ pub(super) async fn read(client: &Client, id: &ServiceId) -> Result<Situation, F
     let message = pb::GetStatusRequest {
         consistency: pb::Consistency::Linearizable.into(),
         namespace: id.namespace().to_owned(),
+        service: id.to_string(),
         ..Default::default()
     };
     let all = rpc!(client.call("read the status"), status.get_status(message)).await?;

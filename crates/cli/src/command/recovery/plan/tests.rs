@@ -107,6 +107,7 @@ answer_some! {
     PlanService for Scripted;
     start_run: StartRunRequest => StartRunResponse,
     preview_run: PreviewRunRequest => PreviewRunResponse,
+    evacuate_region: EvacuateRegionRequest => EvacuateRegionResponse,
     check_plans: CheckPlansRequest => CheckPlansResponse,
     list_runs: ListRunsRequest => ListRunsResponse,
     report_headroom: ReportHeadroomRequest => ReportHeadroomResponse,

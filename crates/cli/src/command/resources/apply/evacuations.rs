@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use holdfast_ops::alert::AlertFamily;
+use holdfast_present::summary::evacuated_pools;
 use holdfast_types::spec::Service;
 use holdfast_wire::pb::v1 as pb;
 
@@ -44,8 +45,10 @@ pub(super) async fn warn(client: &Client, documents: &[Manifest], applied: &mut 
 #[derive(Debug, Default)]
 struct Evacuations {
     regions: BTreeSet<String>,
-    /// The pools that a plan drains, by service.
+    /// The pools that an evacuation or a plan drains, by service.
     drained: BTreeMap<String, Vec<String>>,
+    /// The pools that DNS answers from, by service.
+    serving: BTreeMap<String, Vec<String>>,
 }
 
 impl Evacuations {
@@ -64,20 +67,33 @@ impl Evacuations {
         }
         let message = pb::GetStatusRequest { consistency, ..Default::default() };
         let all = rpc!(client.call("read the status"), status.get_status(message)).await?;
-        let lines = all.services.into_iter();
-        let drained = lines.filter_map(|line| Some((line.id, line.placement?.layout?.drained)));
-        Ok(Self { regions, drained: drained.collect() })
+        let mut found = Self { regions, ..Self::default() };
+        for line in all.services {
+            let mut drained: Vec<String> = evacuated_pools(&line).cloned().collect();
+            // Below cluster version 19, an evacuation is a placement.
+            drained.extend(line.placement.and_then(|it| it.layout).unwrap_or_default().drained);
+            found.drained.insert(line.id.clone(), drained);
+            found.serving.insert(line.id, line.summary.unwrap_or_default().serving_pools);
+        }
+        Ok(found)
     }
 
     fn warnings(&self, service: &Service) -> Vec<String> {
         let id = service.id.to_string();
         let drained = self.drained.get(&id).map(Vec::as_slice).unwrap_or_default();
+        let serving = self.serving.get(&id).map(Vec::as_slice).unwrap_or_default();
         let mut warnings = Vec::new();
         for pool in service.pools.iter().filter(|pool| !pool.endpoints.is_empty()) {
             let region = pool.region.as_ref().filter(|it| self.regions.contains(it.as_str()));
             let Some(region) = region else { continue };
             let name = pool.name.as_str();
-            warnings.push(if drained.iter().any(|one| one == name) {
+            let is_drained = drained.iter().any(|one| one == name);
+            warnings.push(if is_drained && serving.iter().any(|one| one == name) {
+                format!(
+                    "service {id}: pool {name} is in evacuated region {region}, and serves until \
+                     the service can move; check it: holdfast status {id}"
+                )
+            } else if is_drained {
                 format!(
                     "service {id}: pool {name} is drained, because region {region} is evacuated; \
                      to end the evacuation: holdfast region return {region}"
@@ -112,5 +128,9 @@ mod tests {
         evacuations.drained.insert("shop".to_owned(), vec!["eu".to_owned()]);
         let text = evacuations.warnings(&shop).concat();
         assert!(text.contains("pool eu is drained, because region west"), "{text}");
+
+        evacuations.serving.clone_from(&evacuations.drained);
+        let text = evacuations.warnings(&shop).concat();
+        assert!(text.contains("serves until the service can move"), "{text}");
     }
 }

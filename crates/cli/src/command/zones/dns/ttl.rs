@@ -442,6 +442,7 @@ mod tests {
             expires_at_ms: 60_000,
             ticket: String::new(),
             failover: false,
+            target: None,
         };
         let page = list_page(&[order], Timestamp(30_000));
         let text = page.render(crate::output::Format::Table, false).expect("printable");
