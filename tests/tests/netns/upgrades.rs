@@ -6,6 +6,7 @@
 
 pub(crate) mod absence;
 mod changes;
+mod overrides;
 mod questions;
 
 use std::collections::BTreeSet;
