@@ -19,7 +19,10 @@ fn a_service_that_cannot_move_is_a_warning_and_with_wait_an_error() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
     create(sandbox, "shop", "c.test", &[("eu-1", EU), ("us-1", US)]);
-    create(sandbox, "wiki", "c.test", &[("eu-1", EU)]);
+    create(sandbox, "wiki", "c.test", &[("eu-1", EU), ("us-1", US)]);
+    for pool in ["us", "ap"] {
+        ends(sandbox, &format!("override set wiki --force-down {pool} --for 1h --reason dead"), 0);
+    }
     let expected = ["eu -> us: shop\n", "would stay until they can move: wiki", "no other pool"];
     prints(sandbox, "region evacuate west --dry-run", 0, &expected);
     assert_eq!(sandbox.run("region evacuate west --reason flood").status.code(), Some(64));
@@ -37,7 +40,7 @@ fn a_service_that_cannot_move_is_a_warning_and_with_wait_an_error() {
     prints(sandbox, "region return west --reason dry", 3, &["is not evacuated"]);
 
     prints(sandbox, "region evacuate west --reason flood --wait", 1, &expected);
-    ends(sandbox, "endpoint heartbeat wiki us-1 beat --once", 0);
+    ends(sandbox, "override clear --service wiki", 0);
     until(sandbox, "dns answer wiki.c.test", US);
     assert!(!ends(sandbox, "plan status evacuate", 0).contains("still in the region"));
 }

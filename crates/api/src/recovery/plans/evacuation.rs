@@ -79,8 +79,10 @@ pub(super) async fn evacuate(
         Ok(accepted) => accepted,
         Err(status) => return Err(mark_if_unaffected(context, &call, &region, status).await),
     };
-    let view = context.latest();
-    own.group = view.ownership.name_of(view.answers.group);
+    // Only the global group knows the names of the groups.
+    let global = context.heir.as_ref().map_or(&context.deps.agreement, |heir| &heir.global);
+    let id = context.latest().answers.group;
+    own.group = global.view().borrow().ownership.name_of(id);
     Ok(at(index, pb::EvacuateRegionResponse { complete: true, groups: vec![own] }))
 }
 
