@@ -56,8 +56,9 @@ fn a_plan_lowers_the_ttl_until_its_run_ends() {
     let _agent = start(sandbox);
     prints(sandbox, "plan run away --dry-run", 0, "lower the TTL, and wait for the old one of 5m");
     ends(sandbox, "plan run away --reason move", 0);
-    until(sandbox, "explain shop", "instead of 5m");
+    until(sandbox, "explain shop", "TTL 5s (configured: 300s)");
     prints(sandbox, "explain shop", 0, "run 1");
+    prints(sandbox, "status", 0, "TTL lowered by plan away");
     prints(sandbox, "dns answer shop.c.test", 0, EU);
     ends(sandbox, "plan abort 1 --reason later", 0);
     until(sandbox, "dns answer shop.c.test", "300");
@@ -83,7 +84,7 @@ fn switches_change_together_or_not_at_all() {
         let body = format!("metadata: {{ name: {name} }}\nspec: {{ enabled: {enabled} }}");
         apply(sandbox, &format!("apiVersion: holdfast/v1\nkind: Switch\n{body}"));
     }
-    prints(sandbox, "switch set a=on b=maybe --reason r", 2, "NAME=on or NAME=off");
+    prints(sandbox, "switch set a=on b=maybe --reason r", 64, "NAME=on or NAME=off");
     prints(sandbox, "switch set a=on typo=off --reason r", 1, "switch typo does not exist");
     prints(sandbox, "get switch a", 0, "false");
     prints(sandbox, "switch set a=on b=off --reason r", 0, "switch a is on, switch b is off");

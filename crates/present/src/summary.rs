@@ -40,6 +40,7 @@ fn override_note(summary: &pb::OverrideSummary) -> Option<String> {
         Source::Evacuation if is_drain => format!("evacuation of {name}"),
         Source::Evacuation => format!("evacuation to {targets}"),
         Source::Maintenance => format!("maintenance {name}"),
+        Source::Plan if record.ttl_ms.is_some() => format!("TTL lowered by plan {name}"),
         Source::Plan => format!("pinned by plan {name}"),
         Source::Drill => format!("fault of drill {name}"),
         Source::Operator | Source::Unspecified => {
