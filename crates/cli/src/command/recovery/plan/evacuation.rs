@@ -76,7 +76,12 @@ async fn in_all_groups(
         if first.error.as_ref().is_none_or(|error| Code::from(error.code) != Code::Unavailable) {
             return first;
         }
-        let again = send(&client.in_group(&first.group), what, message).await;
+        note(&format!(
+            "group {} is unavailable; retrying, which delays no other group",
+            first.group
+        ));
+        let what = format!("{what} in group {}", first.group);
+        let again = send(&client.in_group(&first.group), &what, message).await;
         again.ok().and_then(|mut groups| groups.pop()).unwrap_or(first)
     });
     Ok(join_all(retried).await)
