@@ -51,8 +51,8 @@ pub(crate) struct Done {
     pub(crate) last_start: Instant,
     /// True if its first probe was overdue. Then all observers have been asked to look.
     pub(crate) was_overdue: bool,
-    /// True if the first probe failed although a later one passed.
-    pub(crate) lost_first: bool,
+    /// True if a later probe passed before the first one did.
+    pub(crate) was_overtaken: bool,
     /// The limit at which its first probe waited for more than a timeout.
     pub(crate) delayed_by: Option<ProbeLimit>,
     /// The real samples, if a drill has injected failures into `samples`.
@@ -151,7 +151,6 @@ impl Attempt {
         let mut open = vec![Box::pin(self.probe((0, self.plan.timeout), first, permits))];
         let mut last_start = first.at;
         let mut was_overdue = false;
-        let mut is_first_open = true;
         let mut overdue = self.plan.overdue.map(|after| first.at + after);
         loop {
             let joins = round.joins_at().filter(|_| was_overdue);
@@ -161,19 +160,10 @@ impl Attempt {
             tokio::select! {
                 biased;
                 (place, sample, start) = next_of(&mut open) => {
-                    is_first_open &= place > 0;
-                    let overtakes = place > 0 && sample.finding == Finding::Pass;
-                    let Some(samples) = round.end(place, sample, start) else { continue };
-                    let mut done = Done { was_overdue, ..self.done(samples, last_start) };
-                    if is_first_open {
-                        // Only its own result tells a lost request from a slow answer.
-                        open.truncate(1);
-                        let (_, late, _) = next_of(&mut open).await;
-                        done.lost_first = matches!(late.finding, Finding::Fail(_));
-                    } else {
-                        done.lost_first = overtakes;
+                    let was_overtaken = place > 0 && sample.finding == Finding::Pass;
+                    if let Some(samples) = round.end(place, sample, start) {
+                        return Done { was_overdue, was_overtaken, ..self.done(samples, last_start) };
                     }
-                    return done;
                 }
                 () = fairly_at(overdue) => {
                     overdue = None;
@@ -208,7 +198,7 @@ impl Attempt {
             samples,
             last_start,
             was_overdue: false,
-            lost_first: false,
+            was_overtaken: false,
             delayed_by: None,
             real: self.fault.as_deref().and_then(RoundFault::real_samples),
         }

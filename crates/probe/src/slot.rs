@@ -286,7 +286,7 @@ impl Slot {
     /// Records the samples of the round that has ended, and schedules the next one.
     pub(crate) fn record(&mut self, done: &Done, now: Instant, base: GridBase) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
-        if done.lost_first {
+        if done.was_overtaken {
             self.sampler.record_overtaken();
         }
         for (sample, start) in done.real_samples() {

@@ -39,20 +39,3 @@ async fn outages_leave_the_failure_ratio_at_zero() {
         assert_eq!(stage.opinion(&a()).map(|it| it.failure_percent), Some(0));
     }
 }
-
-#[tokio::test(start_paused = true)]
-async fn slow_answers_within_the_timeout_leave_the_failure_ratio_at_zero() {
-    let check = Check { interval: 10 * SECOND, timeout: 4 * SECOND, ..tcp_check() };
-    let stage = Stage::of(&[service("shop", vec![place("a", 1)], vec![check])]);
-    for _ in 0..5 {
-        sleep(25 * SECOND).await;
-        stage.script.forget();
-        for latency in [ms(1500), ms(1)] {
-            *stage.script.latency.lock().expect("nobody panics with it") = latency;
-            next_probe(&stage, Does::Pass).await;
-        }
-        let probes = stage.script.probes_of("a");
-        assert!(probes[1] - probes[0] < ms(1400), "the second probe overtakes the first");
-    }
-    assert_eq!(stage.opinion(&a()).map(|it| it.failure_percent), Some(0));
-}

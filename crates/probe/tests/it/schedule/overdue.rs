@@ -49,13 +49,13 @@ async fn what_suddenly_takes_almost_its_timeout_is_never_down() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_probe_joins_a_lost_one_after_a_pass() {
+async fn a_probe_that_passes_ends_the_wait_for_a_lost_one() {
     let stage = settled(3, SchedulerConfig::default()).await;
     stage.script.set("a", Does::Hang);
     stage.digest.suspected().await;
     stage.script.set("a", Does::Pass);
     sleep(ms(400)).await;
-    assert_eq!(stage.script.active.load(Ordering::Relaxed), 1, "the lost one keeps its timeout");
+    assert_eq!(stage.script.active.load(Ordering::Relaxed), 0, "the lost one is given up");
     sleep(4 * SECOND).await;
     assert_eq!((stage.digest.take_changes(), starts(&stage)), (vec![], vec![0, 625]));
 }
