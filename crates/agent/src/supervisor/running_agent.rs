@@ -81,6 +81,20 @@ pub struct AgentSeams {
     pub certificate: Option<ServerTls>,
 }
 
+fn probe_runner(
+    config: &AgentConfig,
+    seams: &AgentSeams,
+    outlook: Arc<IsolationCheck>,
+) -> Arc<ProbeRunner> {
+    Arc::new(ProbeRunner::new(
+        config.node.name.clone(),
+        config.probe.scheduler(),
+        seams.prober.clone(),
+        seams.clock.clone(),
+        outlook,
+    ))
+}
+
 impl std::fmt::Debug for AgentSeams {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("AgentSeams").field("audit", &self.audit).finish_non_exhaustive()
@@ -203,13 +217,7 @@ impl RunningAgent {
         let peers = Peers::new(config.cluster.id.clone(), id, group.clone(), seams.wire.clone());
         let anchors = config.probe.anchors.clone();
         let outlook = Arc::new(IsolationCheck::new(group.clone(), peers.clone(), anchors));
-        let probing = Arc::new(ProbeRunner::new(
-            config.node.name.clone(),
-            config.probe.scheduler(),
-            seams.prober.clone(),
-            seams.clock.clone(),
-            outlook.clone(),
-        ));
+        let probing = probe_runner(config, &seams, outlook.clone());
         let silent_after = config.probe.silent_after;
         let hub = Arc::new(ReportReceiver::new(
             id,
