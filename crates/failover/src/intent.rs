@@ -121,7 +121,7 @@ pub enum Precedence {
     Drill,
     /// A plan's switch, ramp or drain.
     Plan,
-    /// Forced health.
+    /// Forced health. An endpoint that is forced down counts as dead, so only a pin serves it.
     Forced,
     /// The destination of an evacuation.
     Destination,

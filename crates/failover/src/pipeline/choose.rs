@@ -18,7 +18,7 @@ enum Class {
     Stale,
     /// It has usable endpoints, but fewer than `min_up`. It keeps traffic, but gets no new traffic.
     BelowMinUp,
-    /// It has had no verdict since the service was created.
+    /// The service is new, and nothing in it has a verdict yet.
     Unchecked,
     /// Everything that is alive in it is avoided, at least this strongly.
     Avoided(Precedence),
@@ -116,7 +116,7 @@ impl<'a> Pipeline<'a> {
         if is_in_use && pool.endpoints.iter().any(is_usable) {
             return Some(Class::BelowMinUp);
         }
-        if has_min_up(pool, |it| is_usable(it) && !self.has_failed(&it.name)) {
+        if self.has_no_verdicts() && has_min_up(pool, is_usable) {
             return Some(Class::Unchecked);
         }
         pool.endpoints

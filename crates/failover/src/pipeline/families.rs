@@ -18,6 +18,7 @@ use super::health::has_min_up;
 use super::shape::{Member, members};
 use super::{Draft, Memory, Pipeline};
 use crate::decision::{Basis, FamilyAnswer, Selection, Served};
+use crate::intent::Precedence;
 use crate::quorum::Verdict;
 use crate::selection::{Admission, Families, serve};
 
@@ -106,6 +107,11 @@ impl<'a> Pipeline<'a> {
         let serving = self.pools.iter().position(|pool| Some(&pool.name) == main.active.as_ref());
         AddressFamily::ALL.into_iter().find(|family| {
             let pools = match (family, serving) {
+                (Ipv6, Some(serving))
+                    if self.is_preferred(self.pools[serving], Precedence::Destination) =>
+                {
+                    &self.pools[serving..=serving]
+                }
                 (Ipv6, Some(serving)) => &self.pools[..=serving],
                 _ => &self.pools[..],
             };

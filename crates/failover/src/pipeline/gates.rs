@@ -127,6 +127,7 @@ impl<'a> Pipeline<'a> {
         None
     }
 
+    /// Returns the kind of a change; the first arm that matches counts.
     fn kind_of(&self, from: &Selection, to: &Selection, motive: Motive<'_>) -> Kind {
         let is_move = from.changes_pool(to);
         let is_unfit =

@@ -1,4 +1,15 @@
 //! Stage 1, health: what verdicts and overrides say about each endpoint and pool.
+//!
+//! | an endpoint | if |
+//! |---|---|
+//! | has failed | its last verdict is down, and it is not forced up |
+//! | is alive | it is admitted or forced up, and not forced down; a held failure leaves it alive |
+//! | is usable | it is alive and not avoided |
+//! | is excluded | it is avoided or forced down |
+//!
+//! Of a health record, `judged` is the observers' last verdict, `known()` the same unless it is
+//! stale, and `verdict()` the forced verdict or else the known one. A pool without enough fresh
+//! verdicts is neither up nor down.
 
 use alloc::collections::BTreeMap;
 

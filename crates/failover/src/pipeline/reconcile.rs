@@ -8,7 +8,7 @@ use holdfast_types::spec::{Policy, Pool};
 
 use super::health::has_min_up;
 use super::{Draft, Memory, Pipeline, Previous};
-use crate::decision::Basis;
+use crate::decision::{Basis, Served};
 use crate::quorum::Verdict;
 use crate::selection::Admission;
 
@@ -109,7 +109,7 @@ impl<'a> Pipeline<'a> {
             Some(home) => has_min_up(home, |endpoint| memory.is_admitted(endpoint)),
             None => memory.admission.values().any(|admission| *admission == Admission::In),
         };
-        if has_enough {
+        if has_enough || !self.has_edited_endpoints(memory) {
             return;
         }
         if let Some(home) = memory.home
@@ -128,6 +128,19 @@ impl<'a> Pipeline<'a> {
                 }
             }
         }
+    }
+
+    /// Returns `true` if an edit took a served endpoint away, or left the home pool to new ones.
+    ///
+    /// Any other shortage comes from failures, and an edit must not release their held failover.
+    fn has_edited_endpoints(&self, memory: &Memory<'a>) -> bool {
+        let is_gone = |served: &Served| {
+            self.inputs.spec.endpoint(&served.endpoint).is_none_or(|(pool, endpoint)| {
+                pool.name != served.pool || memory.admission_of(endpoint) == Admission::New
+            })
+        };
+        self.inputs.previous.answer.served.iter().any(is_gone)
+            || memory.home.is_none_or(|home| Self::awaits_verdicts(home, memory))
     }
 
     /// Returns the pool that takes over from an emptied home pool.
