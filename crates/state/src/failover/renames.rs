@@ -8,6 +8,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::fmt::Display;
 use core::mem::take;
 
 use holdfast_failover::decision::{Selection, Served};
@@ -213,35 +214,25 @@ impl State {
     pub(super) fn check_overrides_kept(&self, new: &Service) -> Result<(), Rejection> {
         let Some((stored, renames)) = self.renamed_service(new) else { return Ok(()) };
         let id = &new.id;
-        let refused = |problem: String, command: String| {
-            Err(Rejection::Unsafe {
-                problem,
-                next_step: format!("apply this after that has ended: {command}"),
-            })
-        };
-        let mut open = self
-            .data
-            .runs
-            .values()
-            .filter(|it| it.is_open() && self.region_changed_by(it).is_none());
-        if !renames.pools.0.is_empty()
-            && let Some(run) = open.find(|it| it.targets.contains_key(id))
-        {
-            let problem =
-                format!("run {} of plan {} refers to the pools of {id} by name", run.id, run.plan);
-            return refused(problem, format!("holdfast plan status {}", run.id));
-        }
-        if !renames.is_empty()
-            && (stored.guidance.fault.is_some() || stored.guidance.probe_fault.is_some())
-        {
-            return refused(
-                format!("a drill refers to the endpoints of {id} by name"),
-                "holdfast drill list".into(),
-            );
-        }
+        self.check_names_unused(stored, &renames)?;
         let overrides: Vec<Override> = self.orders_of(id).cloned().collect();
         let renamed: Vec<Override> = overrides.iter().map(|it| renames.in_override(it)).collect();
-        let is_lost = |pool: &PoolName| new.pools.iter().all(|it| it.name != *pool);
+        let is_lost = |pool: &PoolName| {
+            stored.pool_named(pool).is_some() && new.pools.iter().all(|it| it.name != *pool)
+        };
+        let adds_pool = new.pools.iter().any(|pool| stored.pool_named(&pool.name).is_none());
+        let mut leased =
+            stored.spec.endpoints().filter(|(_, it)| stored.leased.contains_key(&it.name));
+        if adds_pool && let Some((pool, _)) = leased.find(|(pool, _)| is_lost(&pool.name)) {
+            return Err(Rejection::Unsafe {
+                problem: format!(
+                    "programs have registered endpoints in pool {}, which a rename would drop",
+                    pool.name
+                ),
+                next_step: "add the new pool, register them there, and then remove the old one"
+                    .into(),
+            });
+        }
         if let Some(failover) = renamed.iter().find(|it| it.target.iter().any(is_lost)) {
             let owner = IntentOwner::Failover(failover.id);
             return refused(format!("this removes the target of {owner}"), owner.end_command(id));
@@ -267,6 +258,36 @@ impl State {
         Ok(())
     }
 
+    /// Checks that no running plan or drill refers to what is renamed.
+    fn check_names_unused(
+        &self,
+        stored: &ServiceState,
+        renames: &Renames,
+    ) -> Result<(), Rejection> {
+        let id = &stored.spec.id;
+        let mut open = self
+            .data
+            .runs
+            .values()
+            .filter(|it| it.is_open() && self.region_changed_by(it).is_none());
+        if !renames.pools.0.is_empty()
+            && let Some(run) = open.find(|it| it.targets.contains_key(id))
+        {
+            let problem =
+                format!("run {} of plan {} refers to the pools of {id} by name", run.id, run.plan);
+            return refused(problem, format!("holdfast plan status {}", run.id));
+        }
+        if !renames.is_empty()
+            && (stored.guidance.fault.is_some() || stored.guidance.probe_fault.is_some())
+        {
+            return refused(
+                format!("a drill refers to the endpoints of {id} by name"),
+                "holdfast drill list",
+            );
+        }
+        Ok(())
+    }
+
     /// Returns the records whose selectors can depend on names.
     fn named_intents(&self, spec: &Service, overrides: &[Override]) -> Vec<Intent> {
         let mut records = self.window_intents(spec);
@@ -282,4 +303,11 @@ impl State {
 fn owners_of<'a>(records: &'a [Intent], (pool, endpoint): Member<'_>) -> BTreeSet<&'a IntentOwner> {
     let covering = records.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name));
     covering.map(|record| &record.owner).collect()
+}
+
+fn refused(problem: String, command: impl Display) -> Result<(), Rejection> {
+    Err(Rejection::Unsafe {
+        problem,
+        next_step: format!("apply this after that has ended: {command}"),
+    })
 }

@@ -160,6 +160,7 @@ impl State {
             return false;
         }
         let placed_at = service.guidance.placement.as_ref().map(|placement| placement.set_at);
+        let placed_at = placed_at.max(service.guidance.evacuations().map(|it| it.start).max());
         // Of the two clocks, the earlier one gives way to more of what people did since.
         let given_at = signed.signed_at.min(*taken_at);
         let is_outranked = mark.ordered_at > given_at || placed_at > Some(given_at);

@@ -213,7 +213,8 @@ impl State {
             return;
         }
         for (id, service) in &self.data.services {
-            if service.blocked.is_some() || service.guidance.withheld_by.is_some() {
+            let has_obstacle = service.guidance.intents.iter().any(|it| it.obstacle.is_some());
+            if service.blocked.is_some() || service.guidance.withheld_by.is_some() || has_obstacle {
                 work.touch(id, Touch::Observed);
             }
         }

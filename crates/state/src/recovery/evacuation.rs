@@ -26,8 +26,10 @@ use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::{ServiceState, Snapshot, State};
 
-/// Time after which a service that waits for a safety rule or a dependency is decided again.
-const RETRY: Duration = Duration::from_secs(5);
+/// Time after which a service that waits for a dependency is decided again.
+const DEPENDENCY_RETRY: Duration = Duration::from_secs(5);
+/// The same for a safety rule's wait. A change of the rule or of health decides at once.
+const RULE_RETRY: Duration = Duration::from_secs(60);
 
 /// The last evacuation of each region. One that has ended is kept, so its end can be rolled back.
 pub type Evacuations = BTreeMap<RegionName, Arc<Evacuation>>;
@@ -51,6 +53,8 @@ pub struct Evacuation {
     pub is_returning: bool,
     /// Services that the waves of the evacuation, or of the return, have not reached.
     pub pending: BTreeSet<ServiceId>,
+    /// What the last runs replaced and their rollbacks restore, the latest last.
+    pub earlier: Vec<Self>,
 }
 
 impl Evacuation {
@@ -130,11 +134,16 @@ impl ServiceState {
 
     /// Returns when to decide again because an evacuation waits for something that may pass.
     pub(crate) fn evacuation_retry(&self, now: Timestamp) -> Option<Timestamp> {
-        let waits = |record: &Intent| {
-            matches!(record.owner, IntentOwner::Evacuation(_))
-                && record.obstacle.iter().any(|it| *it != IntentObstacle::NoSwitchoverHook)
-        };
-        self.guidance.intents.iter().any(waits).then(|| now + RETRY)
+        let records = self.guidance.intents.iter();
+        let delays =
+            records.filter_map(|record| match (&record.owner, record.obstacle.as_ref()?) {
+                (IntentOwner::Evacuation(_), IntentObstacle::Dependency(_)) => {
+                    Some(DEPENDENCY_RETRY)
+                }
+                (IntentOwner::Evacuation(_), IntentObstacle::SafetyRule(_)) => Some(RULE_RETRY),
+                _ => None,
+            });
+        delays.min().map(|delay| now + delay)
     }
 }
 

@@ -2,14 +2,14 @@
 //!
 //! No answer changes. Only the drains move into the record; a placement keeps the pool that it
 //! prefers, and services that the evacuation had left out stay out. An evacuation or a return that
-//! is still running finishes under the old rules.
+//! is still running finishes under the old rules, and is migrated then.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_failover::placement::pools_in;
-use holdfast_ops::resource::Direction;
+use holdfast_failover::placement::{EVACUATE, pools_in};
+use holdfast_ops::resource::{Direction, RecoveryPlan};
 use holdfast_types::id::{RegionName, RunId, ServiceId};
 
 use super::evacuation::Evacuation;
@@ -20,20 +20,25 @@ impl ServiceState {
     /// Returns `true` if a placement evacuates everything that the service has in a region.
     fn is_placed_out_of(&self, region: &RegionName) -> bool {
         let mut there = self.spec.endpoints().filter(|(it, _)| it.region.as_ref() == Some(region));
-        // Only a declared plan of the same name can have moved such a writer.
-        let needs_plan = self.spec.is_exclusive() && self.spec.switchover().is_none();
-        !needs_plan && there.all(|(pool, _)| self.guidance.evacuates(&pool.name))
+        there.all(|(pool, _)| self.guidance.evacuates(&pool.name))
     }
 }
 
 impl State {
     pub(crate) fn migrate_evacuations(&mut self) {
+        // The placements of a declared plan of this name stay that plan's.
+        if RecoveryPlan::all(&self.data.resources).any(|(name, _)| name.as_str() == EVACUATE) {
+            return;
+        }
         let mut evacuated: BTreeMap<RegionName, BTreeSet<ServiceId>> = BTreeMap::new();
         for (id, service) in &self.data.services {
             let drained =
                 service.spec.pools.iter().filter(|it| service.guidance.evacuates(&it.name));
             for region in drained.filter_map(|pool| pool.region.as_ref()) {
-                if service.is_placed_out_of(region) && !self.runs_of(region).any(PlanRun::is_open) {
+                if !self.data.evacuations.contains_key(region)
+                    && service.is_placed_out_of(region)
+                    && !self.runs_of(region).any(PlanRun::is_open)
+                {
                     evacuated.entry(region.clone()).or_default().insert(id.clone());
                 }
             }
@@ -54,8 +59,7 @@ impl State {
 
     fn evacuation_for(&self, region: &RegionName, covered: &BTreeSet<ServiceId>) -> Evacuation {
         let runs = self.runs_of(region).filter(|run| run.spec.direction == Direction::Away);
-        let run =
-            runs.filter(|run| run.plan.as_str() == holdfast_failover::placement::EVACUATE).last();
+        let run = runs.filter(|run| run.plan.as_str() == EVACUATE).last();
         let others = self.index.regions.services(region).filter(|id| !covered.contains(id));
         Evacuation {
             run: run.map_or(RunId(0), |run| run.id),
@@ -66,13 +70,15 @@ impl State {
             override_rules: Vec::new(),
             is_returning: false,
             pending: others.cloned().collect(),
+            earlier: Vec::new(),
         }
     }
 
     fn move_drains_to(&mut self, evacuation: &Evacuation, region: &RegionName, id: &ServiceId) {
         let run = self.data.runs.get(&evacuation.run);
         let former = run.and_then(|run| run.targets.get(id)?.before.as_ref()?.placed.clone());
-        self.change_service(id, |service, _| {
+        self.change_service(id, |service, data| {
+            service.recheck = Some(*data.at);
             let pools = pools_in(&service.spec, region);
             let records = evacuation.intents(region, &service.spec);
             let guidance = &mut *service.guidance;

@@ -39,6 +39,7 @@ use core::time::Duration;
 pub(crate) use self::alerts::conditions;
 use holdfast_ops::resource::{OnFailure, Period, PlanStep, StepType, Ungraceful};
 use holdfast_types::id::{CallId, RunId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::time::Timestamp;
 
 use self::tasks::TaskContext;
@@ -128,9 +129,14 @@ impl State {
             return;
         }
         let ends = !run.is_open() && stored.is_none_or(|stored| stored.is_open());
+        let may_have_placed_region =
+            run.spec.region.is_some() && run.targets.values().any(|it| it.before.is_some());
         self.data.unindexed().runs.insert(run.id, Arc::new(run));
         if ends {
             self.drop_old_runs();
+        }
+        if ends && may_have_placed_region && self.data.logic_version >= OVERRIDE_RECORDS {
+            self.migrate_evacuations();
         }
     }
 

@@ -3,7 +3,9 @@
 use alloc::format;
 use core::time::Duration;
 
+use holdfast_failover::intent::Intent;
 use holdfast_failover::overrides::{Order, Override, Scope};
+use holdfast_failover::pipeline::avoidance;
 use holdfast_failover::ttl::{calm_ttl, short_ttl};
 use holdfast_types::id::{OverrideId, ResourceName, ServiceId};
 use holdfast_types::spec::Service;
@@ -74,6 +76,11 @@ impl State {
             target: None,
         };
         self.store_override(work, order, overriding)?;
+        // An older client fails over by drains alone, which replaces the target of the last failover.
+        let replaced = self.orders_of(service).find(|it| failover && it.target.is_some()).cloned();
+        if let Some(replaced) = replaced {
+            self.put_order(Override { target: None, ..replaced });
+        }
         Ok(Reply::Ordered { id, expires_at })
     }
 
@@ -93,7 +100,19 @@ impl State {
     ) -> Result<(), Rejection> {
         stored.id = OverrideId(self.entry_number());
         let service = &stored.service;
-        for refusal in self.ask_rules(service, Shift::Order(&stored.order), overriding)? {
+        let spec = &self.service(service)?.spec;
+        let records = Intent::from_override(&stored, spec);
+        let avoided = spec
+            .endpoints()
+            .filter(|(pool, it)| avoidance(&records, &pool.name, &it.name).is_some());
+        let avoided = avoided.map(|(_, endpoint)| endpoint.name.clone()).collect();
+        // A manual failover avoids more than its order says.
+        let shift = if stored.target.is_some() {
+            Shift::Drain(&avoided)
+        } else {
+            Shift::Order(&stored.order)
+        };
+        for refusal in self.ask_rules(service, shift, overriding)? {
             work.emit(Some(service), overridden(refusal));
         }
         work.emit(Some(service), Event::OverrideSet(stored.clone()));

@@ -4,7 +4,7 @@ use alloc::format;
 use core::time::Duration;
 
 use holdfast_failover::decision::BlockReason;
-use holdfast_failover::placement::{GuidanceChange, SteerRequest};
+use holdfast_failover::placement::{EVACUATE, GuidanceChange, SteerRequest};
 use holdfast_ops::resource::{ResourceKey, ResourceKind};
 use holdfast_types::id::{PoolName, ResourceName, ServiceId};
 
@@ -55,9 +55,13 @@ impl State {
                 self.request_switchover(work, id, pool, *force, reason, overriding)
             }
             SteerRequest::Unplace => {
-                let ended = self
-                    .end_placement(work, id, false, reason)
-                    .or_else(|| self.leave_evacuations(work, id, reason));
+                // Clients see an evacuation as a placement, unless a plan has one.
+                let placed = self.service(id)?.guidance.placement.as_ref();
+                let is_evacuation = placed.is_none_or(|placed| placed.plan.as_str() == EVACUATE);
+                let mut ended = self.end_placement(work, id, false, reason);
+                if is_evacuation {
+                    ended = ended.or(self.leave_evacuations(work, id, reason));
+                }
                 let missing = || not_found("placement", format!("of service {id}"));
                 work.emit(Some(id), ended.ok_or_else(missing)?);
                 Ok(Reply::Done)

@@ -153,10 +153,13 @@ impl<'a> Planner<'a> {
     fn drain(&self, scope: &Scope) -> Result<TrafficEdits, Rejection> {
         let order = Order::Drain(scope.clone());
         check_scope(&self.service.spec, &order)?;
-        let until = self.state.data.at + self.request.lasting.unwrap_or_default();
+        let asked = self.request.lasting.unwrap_or(DEFAULT_DURATION);
+        let until = self.state.data.at + asked.saturating_sub(asked / 10);
+        let is_repeated =
+            |it: &Override| self.request.lasting.is_none() && it.actor == self.request.actor;
         let mut present = self.overrides().filter(|it| it.order == order && !it.is_failover());
         let mut edits = TrafficEdits::default();
-        if !present.any(|it| it.expires_at >= until || self.lasts_as_asked(it)) {
+        if !present.any(|it| it.expires_at >= until || is_repeated(it)) {
             edits.created = Some(self.new_drain(scope.clone(), &edits));
         }
         Ok(edits)

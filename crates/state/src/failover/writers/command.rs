@@ -6,8 +6,11 @@ use alloc::string::String;
 use holdfast_failover::overrides::Order;
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
-use holdfast_failover::writer::{SwitchoverOrigin, SwitchoverPhase, Writer, WriterState};
+use holdfast_failover::writer::{
+    SwitchoverOrigin, SwitchoverPhase, Writer, WriterAction, WriterState,
+};
 use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::time::Timestamp;
 
 use crate::log::command::{ActorKind, Rejection, Reply};
@@ -74,12 +77,21 @@ impl State {
                 (false, true) => {
                     (pass.writer.state, pass.writer.previous) = (WriterState::Demoted, Some(to))
                 }
+                // A request for the present writer cancels a switchover that is still being checked.
+                (false, false) if pass.state.data.logic_version >= OVERRIDE_RECORDS => {
+                    pass.writer.switchover = None;
+                    pass.cancel_if(|action| action == WriterAction::Lag);
+                }
                 (false, false) => {}
             }
         });
         if force {
             self.change_service(id, |service, _| service.select_writer());
             self.confirm_writer(id);
+        }
+        if moves && self.service(id)?.guidance.evacuated_home.is_some() {
+            // The return of a region must not undo this choice.
+            self.change_service(id, |service, _| service.guidance.evacuated_home = None);
         }
         work.touch(id, Touch::Ordered);
         Ok(Reply::Done)

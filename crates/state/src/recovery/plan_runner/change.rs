@@ -204,6 +204,13 @@ impl State {
             let problem = format!("the later run {} took service {id}", other.id);
             return Err(refused(problem, "roll that run back first, or run a plan back"));
         }
+        if self.is_region_run(run) && self.region_changed_by(run).is_none() {
+            let problem = format!("a later evacuation or return has replaced run {}", run.id);
+            return Err(refused(
+                problem,
+                "use `holdfast region evacuate` or `holdfast region return`",
+            ));
+        }
         self.check_free(run)
     }
 

@@ -13,7 +13,7 @@ use core::time::Duration;
 
 use holdfast_failover::intent::{IntentObstacle, IntentStatus};
 use holdfast_failover::placement::{EVACUATE, pools_in};
-use holdfast_ops::resource::Direction;
+use holdfast_ops::resource::{Direction, RecoveryPlan};
 use holdfast_types::id::{RegionName, RunId, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 
@@ -28,6 +28,8 @@ use crate::{ServiceState, State};
 
 /// Most services that a note names.
 const MAX_NAMED: usize = 5;
+/// Number of a region's last runs that can be rolled back in turn.
+const MAX_ROLLBACKS: usize = 4;
 /// Time for which a refused switchover holds its wave, because replication lag often passes.
 const SWITCHOVER_PATIENCE: Duration = Duration::from_secs(30);
 /// Time after which a return asks for a refused switchover again.
@@ -50,6 +52,7 @@ impl State {
     /// Returns `true` if a run has changed a stored evacuation, even if it was not the last to.
     pub(super) fn is_region_run(&self, run: &PlanRun) -> bool {
         [EVACUATE, super::start::RETURN].contains(&run.plan.as_str())
+            && RecoveryPlan::named(&self.data.resources, &run.plan).is_none()
             && run.spec.region.as_ref().is_some_and(|it| self.data.evacuations.contains_key(it))
     }
 
@@ -82,6 +85,7 @@ impl State {
                 override_rules: run.override_rules.clone(),
                 is_returning: false,
                 pending,
+                earlier: Vec::new(),
             },
         }
     }
@@ -97,6 +101,15 @@ impl State {
         let former = self.data.evacuations.get(region);
         for (id, _) in run.targets.iter().filter(|(_, target)| target.wave > 0) {
             evacuation.set_covered(id, former.is_some_and(|former| former.covers(id)));
+        }
+        if let Some(mut former) = former.map(|former| Evacuation::clone(former)) {
+            evacuation.earlier = core::mem::take(&mut former.earlier);
+            evacuation.earlier.push(former);
+            if evacuation.earlier.len() > MAX_ROLLBACKS {
+                evacuation.earlier.remove(0);
+                // No run owns the oldest one, because what it replaced is forgotten.
+                evacuation.earlier[0].run = RunId(0);
+            }
         }
         let services = self.services_of(&run.spec).into_iter().map(|it| it.spec.id.clone());
         let reached: Vec<ServiceId> =
@@ -140,7 +153,11 @@ impl State {
     ) -> Progress {
         let Some(id) = turn.task.service.clone() else { return Progress::Done };
         let now = self.data.at;
-        let is_covered = (turn.run.spec.direction == Direction::Back) == turn.undo;
+        let former = self.data.evacuations.get(region).and_then(|it| it.earlier.last());
+        let is_covered = match turn.undo {
+            true => former.is_some_and(|former| former.covers(&id)),
+            false => turn.run.spec.direction != Direction::Back,
+        };
         if self.data.evacuations.get(region).is_some_and(|it| it.covers(&id) != is_covered) {
             self.change_evacuation(region, |evacuation| evacuation.set_covered(&id, is_covered));
             if !is_covered {
@@ -235,17 +252,39 @@ impl State {
         RunState::Failed
     }
 
-    /// Completes a rollback, also for the services that were no targets of the run.
+    /// Completes a rollback: restores the record that the run replaced.
     fn reverse_evacuation(&mut self, run: &PlanRun, region: &RegionName) {
-        self.change_evacuation(region, |evacuation| {
-            evacuation.is_returning = run.spec.direction != Direction::Back;
-            evacuation.pending.clear();
-        });
+        let evacuations = self.data.unindexed().evacuations;
+        let mut earlier =
+            evacuations.remove(region).map(|it| it.earlier.clone()).unwrap_or_default();
+        if let Some(former) = earlier.pop() {
+            evacuations.insert(region.clone(), Arc::new(Evacuation { earlier, ..former }));
+        }
+        self.unchecked.regions.insert(region.clone());
         let now = self.data.at;
         let services = self.services_of(&run.spec).into_iter().map(|it| it.spec.id.clone());
-        for id in services.filter(|id| !run.targets.contains_key(id)).collect::<Vec<_>>() {
+        for id in services.collect::<Vec<_>>() {
             self.change_service(&id, |service, _| service.recheck = Some(now));
         }
+    }
+
+    /// Returns a copy of a service's data, decided under this evacuation.
+    fn decided_copy(
+        &self,
+        id: &ServiceId,
+        region: &RegionName,
+        evacuation: &Arc<Evacuation>,
+    ) -> Result<Self, Rejection> {
+        let mut data = self.all_about(id)?;
+        data.evacuations.insert(region.clone(), evacuation.clone());
+        let mut copy = Self::restore(data);
+        copy.decide_after(id, |copy, work| {
+            if evacuation.is_returning {
+                copy.end_migrated_placement(work, id, region);
+            }
+            Ok(())
+        })?;
+        Ok(copy)
     }
 
     /// Returns what a run would do, by deciding for a copy of each of its services.
@@ -262,15 +301,7 @@ impl State {
             let mut remaining = BTreeMap::new();
             for (id, target) in run.targets.iter_mut().filter(|(_, target)| target.wave == wave) {
                 let before = self.service(id)?;
-                let mut data = self.all_about(id)?;
-                data.evacuations.insert(region.clone(), evacuation.clone());
-                let mut copy = Self::restore(data);
-                copy.decide_after(id, |copy, work| {
-                    if evacuation.is_returning {
-                        copy.end_migrated_placement(work, id, region);
-                    }
-                    Ok(())
-                })?;
+                let copy = self.decided_copy(id, region, &evacuation)?;
                 let after = copy.service(id)?;
                 let mut needed = before.spec.context.depends_on.iter();
                 let awaited = needed.find(|it| !it.soft && stuck.contains_key(&it.service));

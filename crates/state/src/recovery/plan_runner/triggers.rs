@@ -15,6 +15,7 @@ use holdfast_failover::placement::PoolLayout;
 use holdfast_failover::quorum::Verdict;
 use holdfast_ops::resource::{Direction, RecoveryPlan, ResourceKey, ResourceKind, Trigger};
 use holdfast_types::id::{PoolName, RegionName, ResourceName, RunId, ServiceId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::logic_version::{DURABLE_WRITERS, REGION_PLANS_WAIT};
 use holdfast_types::spec::Pool;
 use holdfast_types::time::Timestamp;
@@ -38,7 +39,11 @@ impl State {
             let plan = RecoveryPlan::named(&self.data.resources, name);
             let plan = plan.filter(|plan| plan.direction == Direction::Away);
             plan.zip(self.data.services.get(id)).is_some_and(|(plan, service)| {
-                let active = service.automatic.active.as_ref();
+                // The plan does not start for another pool to which an override has diverted traffic.
+                let serving = service.selection.active.as_ref().filter(|_| {
+                    self.data.logic_version >= OVERRIDE_RECORDS && !service.spec.is_exclusive()
+                });
+                let active = serving.or(service.automatic.active.as_ref());
                 service.guidance.placement.is_some()
                     || active.is_none_or(|active| sources(plan, service).contains(active))
             })

@@ -183,7 +183,11 @@ impl State {
             return refused(problem, format!("wait for its end: holdfast plan status {}", run.id));
         }
         let guidance = &service.guidance;
-        if guidance.is_placed() || guidance.fault.is_some() || guidance.probe_fault.is_some() {
+        if guidance.placement.is_some()
+            || self.data.evacuations.keys().any(|it| service.evacuation_record(it).is_some())
+            || guidance.fault.is_some()
+            || guidance.probe_fault.is_some()
+        {
             let problem = format!("a plan or a drill steers service {id}");
             return refused(problem, format!("end that first: holdfast service explain {id}"));
         }

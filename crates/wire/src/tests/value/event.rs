@@ -39,7 +39,7 @@ prop_compose! {
     pub(in crate::tests) fn override_in_force()(
         id: u64, service in service_id(), order in order().boxed(), actor in text(), reason in text(),
         set_at in stamp(), expires_at in stamp(), ticket in text(), failover: bool,
-        target in proptest::option::of(pool_name()),
+        target in of(pool_name()),
     ) -> Override {
         let id = OverrideId(id);
         Override { id, service, order, actor, reason, set_at, expires_at, ticket, failover, target }

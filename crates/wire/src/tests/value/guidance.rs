@@ -39,30 +39,31 @@ pub(super) fn guided() -> impl Strategy<Value = Event> {
 fn traffic_goal() -> impl Strategy<Value = TrafficGoal> {
     let scope = || pool_name().prop_map(Scope::Pool);
     prop_oneof![
-        proptest::option::of(pool_name()).prop_map(TrafficGoal::Failover),
+        of(pool_name()).prop_map(TrafficGoal::Failover),
         Just(TrafficGoal::Failback),
         scope().prop_map(TrafficGoal::Drain),
-        proptest::option::of(scope()).prop_map(TrafficGoal::Undrain),
+        of(scope()).prop_map(TrafficGoal::Undrain),
     ]
 }
 
 pub(super) fn steer() -> impl Strategy<Value = Command> {
-    let request = prop_oneof![
-        (pool_name().prop_map(Order::Pin), ms(), text(), any::<bool>()).prop_map(
-            |(order, lasting, ticket, failover)| SteerRequest::Order {
-                order,
-                lasting,
-                ticket,
-                failover
-            }
-        ),
-        pool_name().prop_map(SteerRequest::Approve),
-        Just(SteerRequest::Unplace),
-        (traffic_goal(), proptest::option::of(ms()), text())
-            .prop_map(|(goal, lasting, ticket)| SteerRequest::Move { goal, lasting, ticket }),
-        (pool_name(), any::<bool>())
-            .prop_map(|(pool, force)| SteerRequest::Switchover { pool, force }),
-    ];
+    let request =
+        prop_oneof![
+            (pool_name().prop_map(Order::Pin), ms(), text(), any::<bool>()).prop_map(
+                |(order, lasting, ticket, failover)| SteerRequest::Order {
+                    order,
+                    lasting,
+                    ticket,
+                    failover
+                }
+            ),
+            pool_name().prop_map(SteerRequest::Approve),
+            Just(SteerRequest::Unplace),
+            (traffic_goal(), of(ms()), text())
+                .prop_map(|(goal, lasting, ticket)| SteerRequest::Move { goal, lasting, ticket }),
+            (pool_name(), any::<bool>())
+                .prop_map(|(pool, force)| SteerRequest::Switchover { pool, force }),
+        ];
     (service_id(), request, text(), vec(resource_name(), 0..3)).prop_map(
         |(service, request, reason, overriding)| Command::Steer {
             service,

@@ -3,6 +3,7 @@
 use holdfast_failover::answer::{AnswerData, Kind, answer};
 use holdfast_failover::decision::Cause;
 use holdfast_failover::observation::ObserverState::{Down, Up};
+use holdfast_failover::overrides::TrafficGoal;
 use holdfast_failover::overrides::{Order, Scope};
 use holdfast_failover::placement::SteerRequest;
 use holdfast_failover::steer::Client;
@@ -357,4 +358,34 @@ fn a_renamed_writer_that_fails_its_verification_is_promoted_again() {
     site.refuse("verify");
     site.pass(SECOND);
     assert_eq!(site.answer("promote", 0).to.pool, Some(named("eu")));
+}
+
+fn move_writer(site: &mut Site, goal: TrafficGoal) -> Result<Reply, Rejection> {
+    let request = SteerRequest::Move { goal, lasting: None, ticket: String::new() };
+    let command = Command::Steer {
+        service: named("db"),
+        request,
+        reason: String::new(),
+        overriding: Vec::new(),
+    };
+    site.apply(person("ann"), command)
+}
+
+#[test]
+fn a_failback_cancels_a_switchover_that_is_being_checked() {
+    let mut site = running(|_| {});
+    move_writer(&mut site, TrafficGoal::Failover(None)).expect("possible");
+    assert_eq!(site.calls().len(), 1);
+    move_writer(&mut site, TrafficGoal::Failback).expect("possible");
+    assert!(site.calls().is_empty());
+    assert!(site.service("db").writer.as_ref().is_some_and(|writer| writer.switchover.is_none()));
+}
+
+#[test]
+fn a_refused_failover_of_a_writer_keeps_its_pin() {
+    let mut site = running(|_| {});
+    site.pin("db", "eu", 10 * MINUTE);
+    site.go(json!([{ "type": "wait", "duration": "5m" }]));
+    move_writer(&mut site, TrafficGoal::Failover(None)).expect_err("a run has the service");
+    assert_eq!(site.state.data.overrides.len(), 1);
 }
