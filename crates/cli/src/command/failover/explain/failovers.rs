@@ -65,12 +65,21 @@ pub(super) async fn latest(
         let is_whole = changes.next_page_token.is_empty() && changes.pruned.is_empty();
         let none =
             if found.is_some() || is_whole { "none" } else { "none in the recent audit log" };
-        return Ok(none.to_owned());
+        return Ok(summarized(line, now).unwrap_or_else(|| none.to_owned()));
     };
     let before = pb::AuditFilter { last_sequence: Some(record.sequence), ..filter };
     let mut before = newest(client, before).await?.records;
     before.reverse();
     Ok(describe(record, &before, move_of(line, record), now).unwrap_or_default())
+}
+
+/// Describes the last failover from the agent's summary, for when the audit log does not show it.
+pub(super) fn summarized(line: &pb::ServiceLine, now: u64) -> Option<String> {
+    let last = line.summary.as_ref()?.last_move.as_ref()?;
+    let at = humanize::moment(last.at_ms);
+    let age = humanize::since(now, last.at_ms);
+    let is_failover = last.by.is_some() || last.former_pool != line.active;
+    is_failover.then(|| format!("at {at} (age {age}): {}", last.text))
 }
 
 async fn newest(

@@ -89,7 +89,10 @@ pub(super) async fn page(
     let facts = Facts { is_wide: format == Format::Wide, ..facts };
     // The rest is still useful where the audit store is broken.
     let last_failover = failovers::latest(client, id, &facts.line, facts.now).await;
-    let last_failover = last_failover.unwrap_or_else(|why| format!("unknown ({})", why.message()));
+    let last_failover = last_failover.unwrap_or_else(|why| {
+        failovers::summarized(&facts.line, facts.now)
+            .unwrap_or_else(|| format!("unknown ({})", why.message()))
+    });
     let mut summary = Summary { last_failover, ..facts.summary(via) };
     if let Some(as_of) = client.as_of().get() {
         let agent = as_of["node"].as_str().unwrap_or("the agent");
