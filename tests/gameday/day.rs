@@ -1,4 +1,4 @@
-//! The test: a drill, then faults of single servers, and finally the loss of the whole site.
+//! The test: an operator's commands, a drill, faults of single servers, and the loss of the whole site.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,6 +18,7 @@ use crate::judge::{self, Expected};
 use crate::observe::answers::Answers;
 use crate::observe::clients::Clients;
 use crate::observe::receiver::Notifications;
+use crate::operator;
 use crate::trial::{self, Trial};
 
 /// One default probe interval, so that a fault can fall anywhere between two probes.
@@ -84,6 +85,7 @@ fn play(
     random: &mut StdRng,
 ) -> Result<()> {
     let services = trial::services(trials);
+    operator::play(deployment, services.last_chunk().context("there are too few services")?)?;
     let drill = claims::drill_site(deployment)?;
     trial::await_healthy(deployment, &services)?;
     deployment.agents.lead_from(PRIMARY.region)?;

@@ -8,6 +8,7 @@
 //! | `observe` | what DNS clients, HTTP clients and the alert receiver see |
 //! | `claims` | what Holdfast reports: `status`, predictions and drills |
 //! | `judge` | the rules that compare faults, observations and claims |
+//! | `operator` | traffic commands that overlap, and the answers that they must give |
 //! | `day`, `bench` | the test and the benchmark |
 
 mod bench;
@@ -17,6 +18,7 @@ mod deployment;
 mod faults;
 mod judge;
 mod observe;
+mod operator;
 mod parallel;
 mod trial;
 

@@ -130,7 +130,7 @@ fn create_alike<'a>(
     parallel::map(files, |file| agents.apply(&format!("[{}]", file.join(",")))).map(drop)
 }
 
-fn export(agents: &Agents, service: &str) -> Result<Value> {
+pub(crate) fn export(agents: &Agents, service: &str) -> Result<Value> {
     let all = agents.json("export")?;
     let found = all.as_array().into_iter().flatten().find(|it| it["metadata"]["name"] == service);
     found.cloned().with_context(|| format!("the export lacks {service}"))
