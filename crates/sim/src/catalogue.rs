@@ -16,6 +16,8 @@ pub(crate) const LEDGERS: u64 = 4;
 pub(crate) const SHOP: usize = 0;
 /// The place of `pay`: the one that clients give orders about.
 pub(crate) const PAY: usize = 1;
+/// The place of `bank`, which clients fail over and drain.
+pub(crate) const BANK: usize = 3;
 
 fn name(text: &str) -> DnsName {
     DnsName::new(text).expect("a domain name")

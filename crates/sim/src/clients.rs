@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_failover::overrides::{Order, Scope};
+use holdfast_failover::overrides::{Order, Scope, TrafficGoal};
+use holdfast_failover::placement::SteerRequest;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::RequestId;
 use tokio::task::JoinSet;
@@ -24,6 +25,8 @@ const REPLAYS_PERMILLE: u64 = 200;
 const READS_PERMILLE: u64 = 200;
 /// Requests that give an order, in a thousand.
 const ORDERS_PERMILLE: u64 = 60;
+/// Requests that fail over, fail back, drain or undrain, in a thousand.
+const MOVES_PERMILLE: u64 = 60;
 
 /// Lets clients work until the returned set is dropped.
 pub(crate) fn begin(stage: &Arc<Stage>, history: &History) -> JoinSet<()> {
@@ -75,7 +78,29 @@ impl Client {
         RequestId(u128::from(self.number + 1) << 64 | u128::from(number))
     }
 
+    fn move_traffic(&self) -> Command {
+        let bank = &self.stage.services[catalogue::BANK];
+        let pool = self.dice.pick(&bank.pools);
+        let scope = Scope::Endpoint(self.dice.pick(&pool.endpoints).name.clone());
+        let lasting = self.dice.millis(1000, 4000);
+        let (goal, lasting) = match self.dice.between(1, 4) {
+            1 => (TrafficGoal::Failover(None), Some(lasting)),
+            2 => (TrafficGoal::Failback, None),
+            3 => (TrafficGoal::Drain(scope), Some(lasting)),
+            _ => (TrafficGoal::Undrain(Some(scope)), None),
+        };
+        Command::Steer {
+            service: bank.id.clone(),
+            request: SteerRequest::Move { goal, lasting, ticket: String::new() },
+            reason: "simulation".to_owned(),
+            overriding: Vec::new(),
+        }
+    }
+
     fn command(&self) -> Command {
+        if self.dice.permille(MOVES_PERMILLE) {
+            return self.move_traffic();
+        }
         if self.dice.permille(ORDERS_PERMILLE) {
             let pay = &self.stage.services[catalogue::PAY];
             let pool = self.dice.pick(&pay.pools);

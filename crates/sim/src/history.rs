@@ -4,11 +4,12 @@
 //! is in the log, where the answer said. Real time: what began after an acknowledgement comes after it in the log.
 //! An attempt without an answer may have taken effect; it is asked again, or never.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use holdfast_state::audit::chain::Record;
-use holdfast_state::{Command, Outcome, View};
+use holdfast_state::log::event::Event;
+use holdfast_state::{Command, Outcome, Rejection, Reply, View};
 use holdfast_types::RequestId;
 
 /// The requests of all clients; clones are the same.
@@ -71,6 +72,7 @@ impl History {
             Some(_) => Ok(()),
             None => {
                 let refused = outcome.result.as_ref().err().map(ToString::to_string);
+                let refused = refused.filter(|_| !is_idle_move(&asked.command, &outcome));
                 asked.outcome = Some(outcome);
                 match refused {
                     Some(why) => Err(format!("request {id} is possible and was refused: {why}")),
@@ -102,8 +104,19 @@ impl History {
                 return Err(format!("S10: request {id} took effect at {first} and at {index}"));
             }
         }
+        let changes =
+            chain.iter().filter(|it| matches!(it.content.event, Event::OverrideSet { .. }));
+        let with_override: BTreeSet<_> = changes.filter_map(|it| it.content.request_id).collect();
         let mut last: BTreeMap<&str, (u64, &Command)> = BTreeMap::new();
         for (id, asked) in &inner.requests {
+            if asked.outcome.as_ref().is_some_and(|it| is_idle_move(&asked.command, it)) {
+                if with_override.contains(id) {
+                    return Err(format!(
+                        "O1: request {id} reported no change, and set an override"
+                    ));
+                }
+                continue;
+            }
             let effect = effects.get(id).copied();
             let acknowledged = asked.outcome.as_ref().map(|outcome| outcome.index);
             if acknowledged.is_some() && acknowledged != effect {
@@ -132,6 +145,16 @@ impl History {
     fn lock(&self) -> MutexGuard<'_, Inner> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns `true` if a traffic command found its goal unsafe, or already reached.
+fn is_idle_move(command: &Command, outcome: &Outcome) -> bool {
+    matches!(command, Command::Steer { .. })
+        && matches!(
+            outcome.result,
+            Ok(Reply::Stored { changed: false, .. })
+                | Err(Rejection::Unsafe { .. } | Rejection::InvalidOrder(_))
+        )
 }
 
 /// What a write to a ledger wrote.

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use holdfast_failover::overrides::{Order, Scope};
+use holdfast_failover::overrides::{Order, Scope, TrafficGoal};
 use holdfast_failover::pauses::PausedPart;
 use holdfast_failover::placement::SteerRequest;
 use holdfast_failover::status::ServiceStatus;
@@ -45,6 +45,12 @@ pub(super) const COMMANDS: &[(&str, Make)] = &[
             reason: REASON.into(),
         })
     }),
+    ("failover", |it| {
+        it.move_traffic(TrafficGoal::Failover((!it.flag).then(|| it.pool.name.clone())))
+    }),
+    ("failback", |it| it.move_traffic(TrafficGoal::Failback)),
+    ("checked-drain", |it| it.move_traffic(TrafficGoal::Drain(it.scope()))),
+    ("undrain", |it| it.move_traffic(TrafficGoal::Undrain(it.flag.then(|| it.scope())))),
     ("switchover", |it| it.switchover(false)),
     (FORCE, |it| it.switchover(true)),
     ("approve", |it| {
@@ -262,6 +268,11 @@ impl CommandInputs<'_> {
             ticket: String::new(),
             failover: false,
         })
+    }
+
+    fn move_traffic(&self, goal: TrafficGoal) -> Option<Command> {
+        let lasting = matches!(goal, TrafficGoal::Drain(_)).then_some(self.lasting);
+        self.steer(SteerRequest::Move { goal, lasting, ticket: String::new() })
     }
 
     fn switchover(&mut self, force: bool) -> Option<Command> {
