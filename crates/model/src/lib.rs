@@ -22,6 +22,7 @@ mod liveness;
 mod nemesis;
 mod net;
 mod observing;
+pub mod operator;
 mod oracle;
 mod paging;
 pub mod patterns;

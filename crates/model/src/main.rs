@@ -1,11 +1,13 @@
 //! The model from the command line. Exit codes: 0 everything held, 1 something did not, 2 wrong usage, 3 a single
 //! run did not meet its faults.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand};
 use holdfast_model::database::DatabaseCounts;
 use holdfast_model::days::ProbeManner::{OneByOne, Overlapping, Textbook};
+use holdfast_model::operator::{OperatorSabotage, Purpose, Script};
 use holdfast_model::shrink::{property_of, shrink, written};
 use holdfast_model::{ModelSabotage, ModelTotals, Swarm, days, patterns, run, speeds};
 
@@ -44,6 +46,10 @@ enum Command {
     },
     /// Runs a seed that fails, and leaves out every fault that the failure does not need.
     Shrink(Seed),
+    /// Checks that random commands are atomic, reach their goals and never undo each other.
+    Operator(Scripts),
+    /// Compares the answers of cluster versions 18 and 19 under random commands and failures.
+    Versions(Scripts),
     /// Tries every pattern of nine observers under every cut of regions.
     Patterns,
     /// Runs healthy endpoints at 1 % loss, and at 10 % to compare rates with their formulas.
@@ -61,6 +67,22 @@ enum Command {
         #[arg(long, default_value_t = 1000, value_parser = clap::value_parser!(u64).range(1..=100_000))]
         trials: u64,
     },
+}
+
+#[derive(Args)]
+struct Scripts {
+    /// How many seeds. The actions of a single seed are printed.
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    seeds: u64,
+    /// The first of them.
+    #[arg(long, default_value_t = 1)]
+    first: u64,
+    /// How many failures are reduced to the actions that they need, and printed.
+    #[arg(long, default_value_t = 5)]
+    shrink: u64,
+    /// Puts a defect in on purpose, to see that it is found.
+    #[arg(long, hide = true)]
+    sabotage: Option<OperatorSabotage>,
 }
 
 #[derive(Args)]
@@ -104,6 +126,8 @@ fn main() -> ExitCode {
         }
         Command::Replay { seed, keep } => return replay(&seed.swarm(), keep.as_deref()),
         Command::Shrink(seed) => shrink_seed(&seed),
+        Command::Operator(scripts) => run_scripts(&scripts, Purpose::Invariants),
+        Command::Versions(scripts) => run_scripts(&scripts, Purpose::Versions),
         Command::Patterns => try_patterns(),
         Command::Days { days, seed } => live_days(seed, days * 24),
         Command::Speeds { trials } => time_failovers(trials),
@@ -143,6 +167,33 @@ fn run_seeds(seeds: std::ops::Range<u64>, seconds: u64, database: bool) -> Resul
         0 => Err("too many runs did not meet their faults".into()),
         _ => Err(format!("under {failed} seeds")),
     }
+}
+
+fn run_scripts(options: &Scripts, purpose: Purpose) -> Result<(), String> {
+    let mut counts: BTreeMap<String, u64> = BTreeMap::new();
+    let mut failed = 0;
+    for seed in options.first..options.first.saturating_add(options.seeds) {
+        let mut script = Script::draw(seed, purpose);
+        script.sabotage = options.sabotage;
+        let mut report = script.run();
+        for (name, count) in &report.counts {
+            *counts.entry(name.clone()).or_default() += count;
+        }
+        let is_shrunk = report.failure.is_some() && failed < options.shrink;
+        if is_shrunk {
+            report = script.shrunk().run();
+        }
+        if let Some(failure) = &report.failure {
+            failed += 1;
+            println!("seed {seed}: {failure}");
+        }
+        if is_shrunk || options.seeds == 1 {
+            println!("{script}  {}\n", report.trace.join("\n  "));
+        }
+    }
+    counts.iter().for_each(|(name, count)| println!("{count:>7} {name}"));
+    println!("{} passed, {failed} failed", options.seeds - failed);
+    if failed == 0 { Ok(()) } else { Err("to repeat a seed, use --first SEED --seeds 1".into()) }
 }
 
 fn replay(swarm: &Swarm, keep: Option<&[usize]>) -> ExitCode {

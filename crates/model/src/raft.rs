@@ -386,7 +386,7 @@ impl World {
     }
 }
 
-fn member(agent: usize, region: usize) -> Member {
+pub(crate) fn member(agent: usize, region: usize) -> Member {
     Member {
         name: format!("a{agent}"),
         region: region_name(region).to_string(),

@@ -28,7 +28,7 @@ pub fn shrink(count: usize, mut fails: impl FnMut(&[usize]) -> bool) -> Vec<usiz
 /// A shrunk run must fail for the same one.
 pub fn property_of(failure: &str) -> &str {
     let is_property = |word: &&str| {
-        word.strip_prefix(['S', 'L']).is_some_and(|number| number.parse::<u8>().is_ok())
+        word.strip_prefix(['S', 'L', 'O']).is_some_and(|number| number.parse::<u8>().is_ok())
     };
     let named = failure.split(|c: char| !c.is_alphanumeric()).find(is_property);
     named.or(failure.split(|c: char| c.is_ascii_digit() || c == ':').next()).unwrap_or(failure)

@@ -6,6 +6,7 @@ use holdfast_model::ModelFault::{
     BlackHole, Crash, CutRegion, Isolate, KillRegion, Loss, MoveZone, Overload, Pin, Refuse,
     RegionVantage, Vantage,
 };
+use holdfast_model::operator::{OperatorSabotage, Purpose, Script};
 use holdfast_model::shrink::property_of;
 use holdfast_model::{
     ModelFault, ModelSabotage, ModelTotals, Offer, SECOND, Strike, Swarm, days, patterns, run,
@@ -227,4 +228,52 @@ fn every_outage_and_failover_reaches_a_receiver() {
     finds("L8", ModelSabotage::LostFailovers, &failover);
     let outage = small(Offer::Global, &[0, 1].map(|site| (3, 22, Refuse { site })));
     finds("L8", ModelSabotage::LostPages, &outage);
+}
+
+/// The seeds of the random operator that every test run checks.
+const OPERATOR_SEEDS: std::ops::RangeInclusive<u64> = 1..=40;
+
+/// Runs those seeds, and checks that they have exercised all of `expected`.
+fn scripts_pass(purpose: Purpose, expected: impl IntoIterator<Item = String>) {
+    let mut missing = Vec::from_iter(expected);
+    for seed in OPERATOR_SEEDS {
+        let script = Script::draw(seed, purpose);
+        let report = script.run();
+        assert_eq!(report.failure, None, "seed {seed}\n{script}{:#?}", script.shrunk().run().trace);
+        missing.retain(|name| !report.counts.contains_key(name));
+    }
+    assert!(missing.is_empty(), "no seed has {missing:?}");
+}
+
+#[test]
+fn an_operators_commands_are_atomic_and_never_undo_each_other() {
+    let commands = "Failover Failback Drain Undrain Pin Unpin ForceUp ForceDown Window EndWindow Pause \
+                    Resume Evacuate Return Release Canary ChangeRun Edit Rename Delete Reapply MoveZone";
+    scripts_pass(Purpose::Invariants, commands.split(' ').map(|name| format!("accepted {name}")));
+}
+
+#[test]
+fn an_operator_sees_only_the_intended_differences_between_versions() {
+    scripts_pass(Purpose::Versions, ["equal answers", "upgrades"].map(String::from));
+}
+
+#[test]
+fn each_checker_of_the_operator_can_fail() {
+    for (property, purpose, sabotage) in [
+        ("O1", Purpose::Invariants, OperatorSabotage::PartialRefusal),
+        ("O2", Purpose::Invariants, OperatorSabotage::ForgetfulRename),
+        ("O3", Purpose::Invariants, OperatorSabotage::GreedyReturn),
+        ("O4", Purpose::Invariants, OperatorSabotage::IgnoredDrain),
+        ("O5", Purpose::Invariants, OperatorSabotage::IdleFailback),
+        ("O6", Purpose::Invariants, OperatorSabotage::IgnoredFailure),
+        ("O7", Purpose::Versions, OperatorSabotage::ForgetfulUpgrade),
+        ("O8", Purpose::Versions, OperatorSabotage::IgnoredPin),
+    ] {
+        let mut failures = OPERATOR_SEEDS.filter_map(|seed| {
+            let mut script = Script::draw(seed, purpose);
+            script.sabotage = Some(sabotage);
+            script.run().failure
+        });
+        assert!(failures.any(|failure| property_of(&failure) == property), "{sabotage:?}");
+    }
 }

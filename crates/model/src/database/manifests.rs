@@ -45,7 +45,7 @@ impl Setup {
     }
 }
 
-pub(super) fn resource(kind: ResourceKind, name: &str, spec: Value) -> Resource {
+pub(crate) fn resource(kind: ResourceKind, name: &str, spec: Value) -> Resource {
     let spec = ResourceSpec::read(kind, spec).expect("the model's resources are valid");
     Resource { name: named(name), spec }
 }

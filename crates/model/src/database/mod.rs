@@ -23,6 +23,7 @@ use rand_chacha::ChaCha8Rng;
 
 use self::hook::Attempts;
 use self::manifests::Setup;
+pub(crate) use self::manifests::resource;
 use self::operator::Operator;
 use self::servers::Server;
 pub use self::servers::ServerCondition;
