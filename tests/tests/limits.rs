@@ -433,6 +433,10 @@ const ROWS: &[(&str, &[Value])] = &[
     ("TSIG keys", &[("types/src/zone/tsig.rs", "MAX_KEYS", "")]),
     ("resources of each other kind", &[("ops/src/resource/mod.rs", "LIMIT", "")]),
     ("pauses of regions and services", &[("failover/src/pauses.rs", "MOST_PAUSES", "")]),
+    (
+        "switches that one request sets",
+        &[("state/src/recovery/set_switches.rs", "MOST_SWITCHES", "")],
+    ),
     ("overrides in force", &[("state/src/failover/commands/set_override.rs", "MAX_OVERRIDES", "")]),
     ("alerts", &[("ops/src/alert/mod.rs", "MOST", "")]),
     ("queued notifications", &[("ops/src/alert/outbox.rs", "MOST", "")]),

@@ -6,6 +6,7 @@
 
 mod actor;
 mod rejection;
+mod reply;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::actor::{Actor, ActorKind};
 pub use self::rejection::Rejection;
+pub use self::reply::{Outcome, Reply};
 use holdfast_failover::observation::{Report, Target};
 use holdfast_failover::overrides::Order;
 use holdfast_failover::pauses::PausedPart;
@@ -673,34 +675,4 @@ impl Command {
             Self::Steer { request, .. } => request.label(),
         }
     }
-}
-
-/// Result of a command that was accepted.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Reply {
-    /// The command was carried out.
-    Done,
-    /// The object is stored under this revision, which is the log index of its last change.
-    Stored {
-        /// The stored revision.
-        revision: u64,
-        /// `true` if the command changed the stored object.
-        changed: bool,
-    },
-    /// The override is in force.
-    Ordered {
-        /// Id of the override.
-        id: OverrideId,
-        /// Time at which the override expires.
-        expires_at: Timestamp,
-    },
-}
-
-/// Result of an entry; every repetition of its request id gets the same one.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Outcome {
-    /// Log index at which the entry was first applied.
-    pub index: u64,
-    /// Reply to the command, or the reason of its refusal.
-    pub result: Result<Reply, Rejection>,
 }
