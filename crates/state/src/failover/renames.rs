@@ -21,6 +21,7 @@ use holdfast_types::spec::{Endpoint, Pool, Service};
 
 use crate::log::command::Rejection;
 use crate::pipeline::ApplyContext;
+use crate::recovery::run::RunTarget;
 use crate::{ServiceState, State};
 
 type Member<'a> = (&'a Pool, &'a Endpoint);
@@ -160,6 +161,17 @@ impl Renames {
         }
     }
 
+    /// A finished run can still be rolled back.
+    fn in_run_target(&self, target: &mut RunTarget) {
+        target.from.iter_mut().chain([&mut target.to]).for_each(|pool| self.pools.apply(pool));
+        let Some(before) = &mut target.before else { return };
+        before.active.iter_mut().for_each(|pool| self.pools.apply(pool));
+        if let Some((_, layout)) = &mut before.placed {
+            layout.pool.iter_mut().for_each(|pool| self.pools.apply(pool));
+            self.pools.apply_to_set(&mut layout.drained);
+        }
+    }
+
     fn in_service(&self, service: &mut ServiceState) {
         for pool in &mut Arc::make_mut(&mut service.spec).pools {
             self.pools.apply(&mut pool.name);
@@ -206,6 +218,14 @@ impl State {
             self.orders_of(&new.id).map(|it| renames.in_override(it)).collect();
         for renamed in overrides {
             self.put_order(renamed);
+        }
+        let runs = self.data.runs.values().filter(|run| run.targets.contains_key(&new.id));
+        for id in runs.map(|run| run.id).filter(|_| !renames.pools.0.is_empty()).collect::<Vec<_>>()
+        {
+            let run = self.data.unindexed().runs.get_mut(&id).map(Arc::make_mut);
+            if let Some(target) = run.and_then(|run| run.targets.get_mut(&new.id)) {
+                renames.in_run_target(target);
+            }
         }
         self.change_service(&new.id, |service, _| renames.in_service(service));
     }
