@@ -98,14 +98,9 @@ impl Evacuation {
             ..RecoveryPlan::default()
         };
         let destinations = plan.destinations(spec);
-        let preference = destinations.first().filter(|_| self.to.is_some()).map(|first| {
-            if spec.policy == Policy::Failover {
-                let pools = destinations.iter().map(|pool| pool.name.clone()).collect();
-                drain.with_effect(IntentEffect::Prefer, IntentSelector::Pools(pools))
-            } else {
-                let whole = IntentEffect::Share(PoolLayout::WHOLE);
-                drain.with_effect(whole, IntentSelector::pool(&first.name))
-            }
+        let preference = (self.to.is_some() && !destinations.is_empty()).then(|| {
+            let pools = destinations.iter().map(|pool| pool.name.clone()).collect();
+            drain.with_effect(IntentEffect::Prefer, IntentSelector::Pools(pools))
         });
         [drain].into_iter().chain(preference).collect()
     }
@@ -152,17 +147,23 @@ fn plan_name() -> ResourceName {
     ResourceName::new(EVACUATE).expect("the constant is a name")
 }
 
-/// Returns the pools that evacuations drain.
-fn evacuated_pools(records: &[Intent]) -> BTreeSet<PoolName> {
-    let mut pools = BTreeSet::new();
-    for record in records.iter().filter(|record| record.applies(IntentEffect::Avoid)) {
-        if let (IntentOwner::Evacuation(_), IntentSelector::Pools(drained)) =
+/// Returns the pools that evacuations drain, and one that they prefer.
+fn evacuation_layout(records: &[Intent]) -> PoolLayout {
+    let mut layout = PoolLayout::default();
+    for record in records.iter().filter(|record| record.obstacle.is_none()) {
+        let (IntentOwner::Evacuation(_), IntentSelector::Pools(pools)) =
             (&record.owner, &record.selector)
-        {
-            pools.extend(drained.iter().cloned());
+        else {
+            continue;
+        };
+        if record.effect == IntentEffect::Avoid {
+            layout.drained.extend(pools.iter().cloned());
+        } else {
+            layout.pool = pools.first().cloned();
+            layout.share = PoolLayout::WHOLE;
         }
     }
-    pools
+    layout
 }
 
 impl State {
@@ -191,6 +192,11 @@ impl State {
             if service.spec.is_exclusive() && !service.is_served_from(region) {
                 records.truncate(1);
             }
+            if service.spec.policy != Policy::Failover
+                && let Some(preference) = records.get_mut(1)
+            {
+                self.narrow_to_one_pool(service, preference);
+            }
             let wanted = &drained | &endpoints_in(&service.spec, region);
             let obstacle = self.evacuation_obstacle(service, region, evacuation, &wanted);
             if obstacle.is_none() {
@@ -199,6 +205,25 @@ impl State {
             all.extend(records.into_iter().map(|it| Intent { obstacle: obstacle.clone(), ..it }));
         }
         all
+    }
+
+    /// Where all pools serve, gives all answers to one pool of the destination, and keeps to it.
+    fn narrow_to_one_pool(&self, service: &ServiceState, preference: &mut Intent) {
+        let whole = IntentEffect::Share(PoolLayout::WHOLE);
+        let chosen = service
+            .guidance
+            .intents
+            .iter()
+            .find(|it| it.owner == preference.owner && it.applies(whole));
+        let pools =
+            service.spec.pools.iter().filter(|it| preference.selector.covers_pool(&it.name));
+        let best = pools.min_by_key(|pool| {
+            let is_chosen = chosen.is_some_and(|record| record.selector.covers_pool(&pool.name));
+            (!is_chosen, self.check_up(&service.spec.id, &pool.name).is_err(), pool.priority)
+        });
+        if let Some(pool) = best {
+            *preference = preference.with_effect(whole, IntentSelector::pool(&pool.name));
+        }
     }
 
     /// Returns what keeps an evacuation from beginning for a service. None is ever taken back.
@@ -252,14 +277,15 @@ impl State {
         records: &[Intent],
     ) {
         let Some(service) = self.data.services.get(id) else { return };
-        let drained = evacuated_pools(records);
-        if drained == evacuated_pools(&service.guidance.intents) {
+        let layout = evacuation_layout(records);
+        let drained = &layout.drained;
+        if layout == evacuation_layout(&service.guidance.intents) {
             return;
         }
         let mut run = 0;
         for (region, evacuation) in self.data.evacuated_regions() {
             let endpoints = endpoints_in(&service.spec, region);
-            if !pools_in(&service.spec, region).is_disjoint(&drained) {
+            if !pools_in(&service.spec, region).is_disjoint(drained) {
                 run = run.max(evacuation.run.0);
                 let refusals =
                     self.ask_rules(id, Shift::Drain(&endpoints), &evacuation.override_rules);
@@ -287,11 +313,7 @@ impl State {
         let change = if drained.is_empty() {
             GuidanceChange::Unplaced { plan, back, reason: format!("{id} is no longer evacuated") }
         } else {
-            GuidanceChange::Placed {
-                plan,
-                run,
-                layout: PoolLayout { drained, ..PoolLayout::default() },
-            }
+            GuidanceChange::Placed { plan, run, layout }
         };
         work.emit_as_group(Some(id), Event::Guided(change));
     }

@@ -8,7 +8,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_failover::placement::{EVACUATE, pools_in};
+use holdfast_failover::intent::IntentOwner;
+use holdfast_failover::placement::{EVACUATE, PoolLayout, pools_in};
 use holdfast_ops::resource::{Direction, RecoveryPlan};
 use holdfast_types::id::{RegionName, RunId, ServiceId};
 
@@ -82,6 +83,9 @@ impl State {
             let pools = pools_in(&service.spec, region);
             let records = evacuation.intents(region, &service.spec);
             let guidance = &mut *service.guidance;
+            guidance.intents.retain(
+                |it| !matches!(&it.owner, IntentOwner::Plan(plan) if plan.as_str() == EVACUATE),
+            );
             guidance.intents.extend(records);
             let Some(placed) = &mut guidance.placement else { return };
             placed.layout.drained.retain(|pool| !pools.contains(pool));
@@ -89,12 +93,16 @@ impl State {
                 guidance.evacuated_home.clone_from(&placed.from);
             }
             // What the evacuation took over from a plan goes back to that plan.
-            if let Some((plan, layout)) = former
-                && (placed.layout.pool.is_none() || placed.layout.pool == layout.pool)
-                && plan != placed.plan
-            {
-                placed.plan = plan;
-                placed.layout = layout;
+            if let Some((plan, layout)) = former.filter(|(plan, _)| *plan != placed.plan) {
+                let was_switched_into_region = layout.share == PoolLayout::WHOLE
+                    && layout.pool.iter().any(|it| pools.contains(it));
+                if placed.layout.pool.is_none() && was_switched_into_region {
+                    placed.layout.pool.clone_from(&layout.pool);
+                    placed.layout.share = layout.share;
+                }
+                if placed.layout.pool == layout.pool && placed.layout.share == layout.share {
+                    placed.plan = plan;
+                }
             }
             guidance
                 .placement

@@ -4,14 +4,16 @@
 //! opinion, the verdict is stale. From the first recorded opinions on, it has the real observers,
 //! checks and quorum.
 
+use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::decision::BlockReason;
 use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
-use holdfast_failover::placement::GuidanceChange;
-use holdfast_types::id::{AgentId, BootId, EndpointName, GroupId};
+use holdfast_failover::placement::{EVACUATE, GuidanceChange};
+use holdfast_types::id::{AgentId, BootId, EndpointName, GroupId, RunId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Check, CheckKind, NameServer, Quorum, Service, Soa, TcpCheck, Zone};
 use holdfast_types::time::Timestamp;
@@ -19,6 +21,7 @@ use holdfast_types::time::Timestamp;
 use super::moves::AnswerMoves;
 use super::recount;
 use crate::log::command::{Actor, Command, Entry, Reply};
+use crate::recovery::evacuation::{Evacuation, Evacuations};
 use crate::{OpinionStep, ServiceState, Snapshot, State};
 
 /// Most deadlines between two records; more would be a clock that runs in place.
@@ -124,7 +127,23 @@ impl Group {
         let mut data = self.state.snapshot().clone();
         let Some(service) = data.services.get_mut(&self.service.id) else { return };
         let service = Arc::make_mut(service);
-        service.follow(change, self.now);
+        let evacuations = evacuations_after(change, &service.spec)
+            .filter(|_| data.logic_version >= OVERRIDE_RECORDS);
+        let is_migrated = service.guidance.placement.iter().any(|it| it.plan.as_str() == EVACUATE);
+        if evacuations.is_none() || is_migrated && matches!(change, GuidanceChange::Unplaced { .. })
+        {
+            service.follow(change, self.now);
+        }
+        if let Some(mut evacuations) = evacuations {
+            // The record shows that no safety rule held it.
+            for evacuation in evacuations.values_mut().map(Arc::make_mut) {
+                evacuation.override_rules.extend(
+                    self.state.rules_of(&self.service.id).into_iter().map(|rule| rule.name),
+                );
+            }
+            data.evacuations = evacuations;
+            service.recheck = Some(self.now);
+        }
         // The end of a fault has a record, and a renewal of its lease has none.
         if let Some(fault) = &mut service.guidance.fault {
             fault.until = Timestamp(u64::MAX);
@@ -231,4 +250,30 @@ impl Group {
     pub(super) fn stored(&self) -> Option<&ServiceState> {
         self.state.snapshot().services.get(&self.service.id).map(|stored| &**stored)
     }
+}
+
+/// Returns the evacuations of a service after an audited change of them; `None` for other changes.
+fn evacuations_after(change: &GuidanceChange, spec: &Service) -> Option<Evacuations> {
+    let layout = match change {
+        GuidanceChange::Placed { plan, layout, .. } if plan.as_str() == EVACUATE => layout,
+        GuidanceChange::Unplaced { plan, .. } if plan.as_str() == EVACUATE => {
+            return Some(Evacuations::new());
+        }
+        _ => return None,
+    };
+    let evacuation = Arc::new(Evacuation {
+        run: RunId(0),
+        to: layout.pool.as_ref().and_then(|pool| pool.as_str().parse().ok()),
+        actor: String::new(),
+        reason: String::new(),
+        started_at: Timestamp(0),
+        override_rules: Vec::new(),
+        is_returning: false,
+        pending: [].into(),
+        earlier: Vec::new(),
+    });
+    let drained = spec.pools.iter().filter(|pool| layout.drained.contains(&pool.name));
+    let evacuations: Evacuations =
+        drained.filter_map(|pool| Some((pool.region.clone()?, evacuation.clone()))).collect();
+    (!evacuations.is_empty()).then_some(evacuations)
 }
