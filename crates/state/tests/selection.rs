@@ -282,6 +282,7 @@ impl<'a, const N: usize> Case<'a, N> {
             previous: Previous {
                 memory: automatic,
                 answer: current,
+                overrides: &[],
                 last_good: None,
                 moves: if brake(Brake::Cooldown) { &moves } else { &[] },
             },

@@ -134,9 +134,19 @@ impl<'a> Pipeline<'a> {
             moves_to_avoided: matches!(class, Class::Avoided(_)) && !memory.is_serving(pool),
             override_rank: self.override_rank(pool),
             is_not_home: !memory.is_home(pool),
-            is_not_serving: !memory.is_serving(pool),
+            is_not_serving: !memory.is_serving(pool) || self.has_lost_preference(pool),
             standby_rank: self.standby_rank(pool),
         }
+    }
+
+    /// Returns `true` if a pin or a preference for a pool has just ended, so serving gives it no claim.
+    fn has_lost_preference(&self, pool: &Pool) -> bool {
+        let asks_for_it = |record: &Intent| {
+            matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
+                && record.selector.covers_pool(&pool.name)
+        };
+        self.inputs.previous.overrides.iter().any(asks_for_it)
+            && !self.inputs.overrides.iter().any(asks_for_it)
     }
 
     fn override_rank(&self, pool: &Pool) -> OverrideRank {

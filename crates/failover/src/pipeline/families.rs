@@ -224,22 +224,17 @@ impl<'a> Pipeline<'a> {
     fn ipv4_last_resort(&self, main: &Selection, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
         let spec = self.inputs.spec;
         let is_serving = |pool: &Pool| main.active.as_ref().is_none_or(|it| *it == pool.name);
-        let reachable = self.all_members(Ipv4).filter(|(pool, endpoint)| {
-            is_serving(pool) || self.was_served(endpoint) || !self.inputs.limits.confines_fail_open
-        });
+        // An override may move clients where a failure may not.
+        let is_drained =
+            |it: &Served| self.is_excluded(&it.endpoint) && !self.has_failed(&it.endpoint);
+        let may_move =
+            !self.inputs.limits.confines_fail_open || self.previously_served(Ipv4).any(is_drained);
+        let reachable = self
+            .all_members(Ipv4)
+            .filter(|(pool, endpoint)| may_move || is_serving(pool) || self.was_served(endpoint));
         let reachable: Vec<Member<'a>> = reachable.collect();
-        let reserve = reachable.iter().copied().filter(|(_, it)| self.is_in_reserve(it, memory));
-        let order = |(pool, endpoint): &Member<'_>| {
-            let is_served = self.was_served(endpoint);
-            (!is_served, self.avoided.get(&endpoint.name).copied(), !is_served && !is_serving(pool))
-        };
-        if let Some(first @ (pool, endpoint)) = reserve.clone().min_by_key(order) {
-            let peers = reserve
-                .filter(|member| order(member) == order(&first))
-                .filter(|(other, peer)| other.name == pool.name || self.was_served(peer));
-            let basis =
-                if self.is_excluded(&endpoint.name) { Basis::Ordered } else { Basis::Unjudged };
-            return (peers.map(serve).collect(), basis);
+        if let Some(answer) = self.ipv4_reserve(&reachable, memory) {
+            return answer;
         }
         // The all-down policy must not make a move that a gate holds.
         if self.pools.iter().any(|pool| self.can_answer(pool, Ipv4, memory)) {
@@ -259,6 +254,33 @@ impl<'a> Pipeline<'a> {
             }
         }
         (self.without_excluded(reachable), Basis::AllDown)
+    }
+
+    /// Returns the best IPv4 endpoints that have not failed: the least avoided, and new ones last.
+    fn ipv4_reserve(
+        &self,
+        reachable: &[Member<'a>],
+        memory: &Memory<'a>,
+    ) -> Option<(Vec<Served>, Basis)> {
+        // Where no pool is chosen, only a share of 100 % leaves usable endpoints out.
+        let is_spare = |it: &Endpoint| memory.home.is_none() && self.is_usable(it, memory);
+        let reserve = reachable
+            .iter()
+            .copied()
+            .filter(|(_, it)| self.is_in_reserve(it, memory) || is_spare(it));
+        let order = |(pool, endpoint): &Member<'_>| {
+            let is_move = !self.was_served(endpoint);
+            let is_unchecked = is_move && !memory.is_admitted(endpoint);
+            let is_elsewhere = is_move && !memory.is_serving(pool);
+            (is_unchecked, self.avoided.get(&endpoint.name).copied(), is_move, is_elsewhere)
+        };
+        let first @ (pool, endpoint) = reserve.clone().min_by_key(order)?;
+        let peers = reserve
+            .filter(|member| order(member) == order(&first))
+            .filter(|(other, peer)| other.name == pool.name || self.was_served(peer));
+        let is_overridden = self.is_excluded(&endpoint.name) || is_spare(endpoint);
+        let basis = if is_overridden { Basis::Ordered } else { Basis::Unjudged };
+        Some((peers.map(serve).collect(), basis))
     }
 
     /// Returns `true` if an endpoint is unusable only because it is avoided or unchecked.

@@ -79,6 +79,8 @@ pub struct Previous<'a> {
     pub memory: &'a Automatic,
     /// The answer.
     pub answer: &'a Selection,
+    /// The overrides under which it was given.
+    pub overrides: &'a [Intent],
     /// The last answer with an endpoint that was up.
     pub last_good: Option<&'a Selection>,
     /// Times of the automatic moves, oldest first.

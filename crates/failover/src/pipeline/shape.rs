@@ -65,7 +65,9 @@ impl<'a> Pipeline<'a> {
     pub(super) fn least_avoided(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
         let avoidance = |(_, endpoint): &Member<'_>| {
             let strength = self.avoided.get(&endpoint.name)?;
-            Some((*strength, !self.was_served(endpoint)))
+            let separate = self.inputs.previous.answer.family.as_ref();
+            let was_separate = separate.is_some_and(|it| it.endpoints.contains(&endpoint.name));
+            Some((*strength, !self.was_served(endpoint), was_separate))
         };
         let least = candidates.iter().map(avoidance).min();
         candidates.retain(|member| Some(avoidance(member)) == least);

@@ -67,6 +67,7 @@ impl State {
                 previous: Previous {
                     memory: &service.automatic,
                     answer: &service.selection,
+                    overrides: &service.guidance.intents,
                     last_good: service.last_good.as_deref(),
                     moves: &service.moves,
                 },

@@ -22,6 +22,8 @@ use holdfast_failover::pipeline::{avoidance, pin_in_force};
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{PoolName, ResourceName, ServiceId};
+use holdfast_types::spec::AddressFamily::Ipv4;
+use holdfast_types::spec::Endpoint;
 
 use super::preview::AnswerChange;
 use crate::log::command::{Rejection, Reply};
@@ -338,6 +340,14 @@ impl ServiceState {
                 None => request
                     .refused(format!("pool {serving} would get the traffic"), request.explain()),
             });
+        }
+        let has_live_ipv4 = |(_, it): (_, &Endpoint)| {
+            self.hosts.has(&it.address, Ipv4)
+                && self.endpoints.get(&it.name).is_some_and(|state| state.verdict == Verdict::Up)
+        };
+        if self.selection.is_all_down_in(Ipv4) && self.spec.endpoints().any(has_live_ipv4) {
+            return Err(request
+                .refused(format!("pool {pool} has no working IPv4 endpoint"), request.explain()));
         }
         let was_left = |served: &&Served| {
             let record = avoidance(records, &served.pool, &served.endpoint);

@@ -111,7 +111,9 @@ fn can_answer(view: &View, status: &ServiceStatus, family: AddressFamily) -> boo
     let ServiceStatus { spec, selection, hosts, guidance, .. } = status;
     let is_held = status.blocked.is_some()
         || selection.basis == Basis::AllDown
-        || guidance.is_placed()
+        || guidance.placement.is_some()
+// A run ends its placement after the decision of its entry.
+|| !guidance.intents.is_empty()
         || guidance.fault.is_some()
         || !view.plans.is_empty()
         || view.overrides.values().any(|order| order.service == spec.id);

@@ -90,7 +90,7 @@ impl<'a> Planner<'a> {
             edits.switchover = edits.target.clone().filter(|it| self.service.needs_switchover(it));
             return Ok(edits);
         }
-        edits.skips_delays = !self.is_serving(target);
+        edits.skips_delays = !self.is_serving(target) || self.family_awaits_failback(target);
         let is_same = |stored: &Override| stored.target == edits.target;
         if let Some(kept) = edits.ended.iter().position(|it| is_same(it) && self.lasts_as_asked(it))
         {
