@@ -9,7 +9,7 @@ use holdfast_ops::alert::Matchers;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::impact::{Spread, is_out};
-use crate::{labels, service};
+use crate::{humanize, labels, service};
 
 /// Most matchers of a search.
 const MOST_MATCHERS: usize = 16;
@@ -37,7 +37,11 @@ impl Entry {
         let details = line.details.clone().unwrap_or_default();
         let (active, notes) =
             (line.active.as_ref().unwrap_or(&line.policy), service::notes(line, 0));
-        let text = format!("{} {} {} {active} {notes}", line.id, line.dns_name, details.owner);
+        let mut text = format!("{} {} {} {active} {notes}", line.id, line.dns_name, details.owner);
+        // The notes name overrides only by their effect.
+        if line.overrides > 0 {
+            text += &format!(" {}", humanize::count(line.overrides as usize, "override"));
+        }
         Self {
             id: line.id.clone(),
             state: service::state(line),

@@ -129,7 +129,9 @@ fn interventions(data: &ServiceData) -> Vec<String> {
         ..data.now.line.clone()
     };
     // The notes must not repeat it.
-    let summary = rest.summary.as_mut().map(std::mem::take).unwrap_or_default();
+    let mut summary = rest.summary.as_mut().map(std::mem::take).unwrap_or_default();
+    // The line about a held move says the same, and the actions must fit on a phone.
+    summary.failover.take_if(|_| blocked(data).is_some());
     let mut all = summary::sentences(&summary, data.now.at_ms);
     for initial in all.iter_mut().filter_map(|sentence| sentence.get_mut(..1)) {
         initial.make_ascii_uppercase();

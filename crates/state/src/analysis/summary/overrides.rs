@@ -17,6 +17,7 @@ use holdfast_failover::selection::Blocked;
 use holdfast_failover::status::{EndpointStatus, ServiceStatus};
 use holdfast_failover::writer::Writer;
 use holdfast_types::id::{EndpointName, ServiceId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::spec::{Pool, Service};
 use holdfast_types::time::{Timestamp, spelled};
 
@@ -105,6 +106,10 @@ impl UnmetReason {
             Self::Obstacle(obstacle) => obstacle.to_string(),
             Self::Switchover | Self::Blocked => {
                 why_blocked(view, &spec.id).unwrap_or_else(|| "a switchover is under way".into())
+            }
+            // The frozen selector can stay on a drained pool although another has recovered.
+            Self::NoAlternative if view.answers.logic_version < OVERRIDE_RECORDS => {
+                "no other endpoint has taken the traffic".into()
             }
             Self::NoAlternative => "no other endpoint can take the traffic".into(),
             Self::TargetNotUp => "that pool is not up".into(),
