@@ -4,6 +4,7 @@
 
 use holdfast_failover::decision::{Basis, BlockReason, Served};
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
+use holdfast_failover::observation::ObserverState;
 use holdfast_failover::placement::EVACUATE;
 use holdfast_failover::quorum::Verdict;
 use holdfast_state::recovery::run::PlanRun;
@@ -34,8 +35,8 @@ const COMMANDS: &[(&str, Applies)] = &[
     ("an evacuation or return does not wait", evacuation_waits),
     ("an evacuation outlives its services", recreates_evacuated_service),
     ("an evacuation prefers its whole destination", prefers_destination),
-    ("a return to a standby waits like a failback", return_is_held),
-    ("a server that came up while avoided is admitted", admits_while_avoided),
+    ("a move between standbys passes the gates", standby_move_is_held),
+    ("a held server is admitted when unseen or needed", admits_sooner),
 ];
 
 /// Rules that give another answer for the same state, and therefore also at the upgrade.
@@ -130,6 +131,7 @@ fn prefers_destination(it: &Comparison<'_>) -> bool {
 }
 
 /// Version 18 serves a drained server, and 19 replaces it by one that is drained less or not at all.
+/// Among equally drained servers, 19 stays in the serving pool.
 fn serves_last_resort(it: &Comparison<'_>) -> bool {
     let strength = |server: &Server| {
         it.records()
@@ -139,7 +141,14 @@ fn serves_last_resort(it: &Comparison<'_>) -> bool {
             .max()
     };
     let strongest = |cluster: &Cluster| cluster.served(0).iter().filter_map(strength).max();
-    !it.new.served(0).is_empty() && strongest(it.new) < strongest(it.old)
+    let served = it.new.served(0);
+    let former = it.old.served(0);
+    let added = served.difference(&former).filter_map(strength).max();
+    let is_weaker = added < former.difference(&served).filter_map(strength).max();
+    let had_pool = |server: &Server| it.before.served(0).iter().any(|it| it.pool == server.pool);
+    let stays = strongest(it.new) == strongest(it.old)
+        && served.iter().all(|server| strength(server).is_some() && had_pool(server));
+    it.answers_differ() && !served.is_empty() && (is_weaker || stays)
 }
 
 /// Version 19 serves a recovered server that 18 still holds down.
@@ -157,25 +166,37 @@ fn blocked_by(cluster: &Cluster) -> Option<BlockReason> {
     Some(cluster.status(0)?.blocked.as_ref()?.reason)
 }
 
-/// At 18, a return goes straight to the pool that served before, even if that was a standby.
-fn return_is_held(it: &Comparison<'_>) -> bool {
-    use BlockReason::{Cooldown, HoldDown, ManualFailback};
-    matches!(it.action, Action::Return { .. })
-        && it.answers_differ()
+/// At 18, traffic that stays diverted can move from one standby to another without a gate.
+fn standby_move_is_held(it: &Comparison<'_>) -> bool {
+    use BlockReason::{Cooldown, HoldDown, ManualFailback, ManualMode, ObserveMode};
+    matches!(
+        it.action,
+        Action::Return { .. } | Action::EndWindow(_) | Action::Health(_, ObserverState::Up)
+    ) && it.answers_differ()
         && it.new.answers() == it.before.answers()
-        && matches!(blocked_by(it.new), Some(Cooldown | HoldDown | ManualFailback))
-        && it
-            .old
-            .status(0)
-            .is_some_and(|old| old.blocked.is_some() || old.selection.basis == Basis::Ordered)
+        && matches!(
+            blocked_by(it.new),
+            Some(Cooldown | HoldDown | ManualFailback | ManualMode | ObserveMode)
+        )
+        && (is_diverted(it.old) || blocked_by(it.old) == blocked_by(it.new))
 }
 
-/// At 19, a pause or observe mode has not held an admission that no client could see.
-fn admits_while_avoided(it: &Comparison<'_>) -> bool {
-    matches!(it.action, Action::Return { .. })
-        && matches!(blocked_by(it.old), Some(BlockReason::ObserveMode | BlockReason::Paused))
-        && it.answers_differ()
-        && it.old.served(0).is_subset(&it.new.served(0))
+fn is_diverted(cluster: &Cluster) -> bool {
+    cluster.status(0).is_some_and(|it| matches!(it.selection.basis, Basis::Ordered | Basis::Split))
+}
+
+/// Version 19 admits a held server if no client sees that, or if the serving pool has just failed.
+fn admits_sooner(it: &Comparison<'_>) -> bool {
+    let Some(blocked) = it.old.status(0).and_then(|old| old.blocked.as_ref()) else { return false };
+    let wanted: Servers = blocked.wanted.served.iter().map(|it| Server::at(&it.address)).collect();
+    let has_cause = match it.action {
+        Action::Health(_, ObserverState::Down) => blocked.reason == BlockReason::HoldDown,
+        Action::Return { .. } | Action::Unpin | Action::Failback => {
+            matches!(blocked.reason, BlockReason::ObserveMode | BlockReason::Paused)
+        }
+        _ => false,
+    };
+    has_cause && it.answers_differ() && wanted.is_subset(&it.new.served(0))
 }
 
 /// At 18, an evacuated server counts as undrained while it is forced up or pinned.
@@ -195,9 +216,7 @@ fn improves_standby(it: &Comparison<'_>) -> bool {
         pools.iter().find(|pool| pool.name == *active).map(|pool| pool.priority)
     };
     let excluded = it.covered_by(excludes);
-    let is_diverted =
-        it.old.status(0).is_some_and(|status| status.selection.basis == Basis::Ordered);
-    is_diverted
+    is_diverted(it.old)
         && !excluded.is_empty()
         && excluded.is_disjoint(&it.new.served(0))
         && excluded.is_disjoint(&it.old.served(0))
@@ -214,12 +233,12 @@ fn trusts_stale_verdict(it: &Comparison<'_>) -> bool {
             .iter()
             .any(|it| it.endpoint == served.endpoint && it.stale && it.verdict == Verdict::Up)
     };
-    let excluded = it.covered_by(excludes);
-    let old_pool = it.old.status(0).and_then(|old| old.selection.active.as_ref());
+    let was_all_down = it.old.status(0).is_some_and(|old| old.selection.basis == Basis::AllDown);
+    let is_added =
+        |served: &&Served| was_all_down || !it.old.served(0).contains(&Server::at(&served.address));
     it.answers_differ()
-        && excluded.iter().any(|server| Some(&status.spec.pools[server.pool].name) == old_pool)
-        && excluded.is_disjoint(&it.new.served(0))
-        && status.selection.served.iter().any(is_stale)
+        && it.records().any(excludes)
+        && status.selection.served.iter().filter(is_added).any(is_stale)
 }
 
 /// At 18, a pinned pool that is drained serves all its servers, and `all_down` applies sooner.
