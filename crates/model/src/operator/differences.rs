@@ -216,7 +216,7 @@ fn improves_standby(it: &Comparison<'_>) -> bool {
         pools.iter().find(|pool| pool.name == *active).map(|pool| pool.priority)
     };
     let excluded = it.covered_by(excludes);
-    is_diverted(it.old)
+    it.old.status(0).is_some_and(|old| old.selection.basis == Basis::Ordered)
         && !excluded.is_empty()
         && excluded.is_disjoint(&it.new.served(0))
         && excluded.is_disjoint(&it.old.served(0))
