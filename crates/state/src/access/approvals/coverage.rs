@@ -4,7 +4,7 @@ use alloc::string::ToString;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_failover::overrides::Order;
+use holdfast_failover::overrides::{Order, TrafficGoal};
 use holdfast_failover::placement::SteerRequest;
 use holdfast_failover::registration::LeasedRegistration;
 use holdfast_ops::alert::{Labels, labels_of_service};
@@ -329,6 +329,17 @@ impl State {
                 let content =
                     declared.map(|it| stored::hash(&*it, SECOND_PERSON_APPROVAL).prefix());
                 Vec::from([of_service(&service.id), content])
+            }
+            // A move must not end an override that was set after the request.
+            Command::Steer { service: id, request: SteerRequest::Move { goal, .. }, .. } => {
+                let endable = self.orders_of(id).filter(|stored| match goal {
+                    TrafficGoal::Failover(_) | TrafficGoal::Failback => {
+                        stored.is_failover() || matches!(stored.order, Order::Pin(_))
+                    }
+                    TrafficGoal::Undrain(_) => matches!(stored.order, Order::Drain(_)),
+                    TrafficGoal::Drain(_) => false,
+                });
+                Vec::from([of_service(id), endable.map(|stored| stored.id.0).max()])
             }
             Command::DeleteService { id, .. }
             | Command::SetOverride { service: id, .. }
