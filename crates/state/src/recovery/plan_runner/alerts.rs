@@ -45,7 +45,11 @@ pub(crate) fn conditions(data: &Snapshot) -> Vec<(AlertKey, Condition)> {
         if matches!(run.state, RunState::Waiting | RunState::Blocked) {
             holding.push(condition(data, run, AlertFamily::RunWaits, None));
         }
-        if failure_end(run).is_some_and(|end| end > data.at) {
+        // A later evacuation or return of its region has replaced a failed one.
+        let evacuation = run.spec.region.as_ref().and_then(|region| data.evacuations.get(region));
+        let is_replaced =
+            evacuation.is_some_and(|it| it.earlier.iter().any(|former| former.run == run.id));
+        if !is_replaced && failure_end(run).is_some_and(|end| end > data.at) {
             holding.push(condition(data, run, AlertFamily::RunFailed, None));
         }
         for (step, _) in notices(run).filter(|(_, end)| *end > data.at) {
