@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use holdfast_types::spec::{Endpoint, Pool, Service};
 
-use super::health::has_min_up;
+use super::health::{avoidance, has_min_up};
 use super::{Memory, Pipeline};
 use crate::intent::{Intent, IntentEffect, Precedence};
 use crate::quorum::Verdict;
@@ -31,7 +31,7 @@ struct Rank {
     moves_to_avoided: bool,
     override_rank: OverrideRank,
     is_not_home: bool,
-    is_not_serving: bool,
+    is_not_incumbent: bool,
     standby_rank: StandbyRank,
 }
 
@@ -134,19 +134,29 @@ impl<'a> Pipeline<'a> {
             moves_to_avoided: matches!(class, Class::Avoided(_)) && !memory.is_serving(pool),
             override_rank: self.override_rank(pool),
             is_not_home: !memory.is_home(pool),
-            is_not_serving: !memory.is_serving(pool) || self.has_lost_preference(pool),
+            is_not_incumbent: !self.is_incumbent(pool, memory),
             standby_rank: self.standby_rank(pool),
         }
     }
 
-    /// Returns `true` if a pin or a preference for a pool has just ended, so serving gives it no claim.
-    fn has_lost_preference(&self, pool: &Pool) -> bool {
+    /// Returns `true` for the serving pool, and for one whose drain has just ended.
+    ///
+    /// A pool that served because of a pin or a preference loses that claim when they end.
+    fn is_incumbent(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
         let asks_for_it = |record: &Intent| {
             matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
                 && record.selector.covers_pool(&pool.name)
         };
-        self.inputs.previous.overrides.iter().any(asks_for_it)
-            && !self.inputs.overrides.iter().any(asks_for_it)
+        let before = self.inputs.previous.overrides;
+        let now = self.inputs.overrides;
+        let is_drained = |records: &[Intent]| {
+            !has_min_up(pool, |it| avoidance(records, &pool.name, &it.name).is_none())
+        };
+        if memory.is_serving(pool) {
+            !before.iter().any(asks_for_it) || now.iter().any(asks_for_it)
+        } else {
+            is_drained(before) && !is_drained(now)
+        }
     }
 
     fn override_rank(&self, pool: &Pool) -> OverrideRank {

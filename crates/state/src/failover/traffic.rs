@@ -298,6 +298,17 @@ impl State {
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
             return Err(request.refused_by(pin));
         }
+        let mut drains =
+            answer.served.iter().filter_map(|it| avoidance(records, &it.pool, &it.endpoint));
+        if answer.basis != Basis::AllDown
+            && let Some(failover) = drains.find(|it| matches!(it.owner, IntentOwner::Failover(_)))
+        {
+            let why = format!("nothing else is healthy and undrained, because {failover}");
+            return Err(request.refused(
+                why,
+                format!("move the traffic first: holdfast failover {} --to POOL", request.service),
+            ));
+        }
         Err(request.refused(
             "nothing else is healthy and undrained, so it would stay in DNS",
             format!(
