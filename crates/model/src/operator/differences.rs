@@ -8,7 +8,7 @@ use holdfast_failover::observation::ObserverState;
 use holdfast_failover::placement::EVACUATE;
 use holdfast_failover::quorum::Verdict;
 use holdfast_state::recovery::run::PlanRun;
-use holdfast_types::spec::Policy;
+use holdfast_types::spec::{AddressFamily, Policy};
 
 use super::cluster::Cluster;
 use super::manifests::{Edit, Server, Servers};
@@ -37,6 +37,7 @@ const COMMANDS: &[(&str, Applies)] = &[
     ("an evacuation prefers its whole destination", prefers_destination),
     ("a move between standbys passes the gates", standby_move_is_held),
     ("a held server is admitted when unseen or needed", admits_sooner),
+    ("the end of an override returns diverted traffic at once", returns_at_once),
 ];
 
 /// Rules that give another answer for the same state, and therefore also at the upgrade.
@@ -47,6 +48,8 @@ const RULES: &[(&str, Applies)] = &[
     ("a last resort leaves out dead servers", drops_dead_servers),
     ("the weakest drain yields first", serves_last_resort),
     ("flap damping withholds at most half of a pool", damps_less),
+    ("a new service prefers an unchecked pool to an excluded one", serves_unchecked),
+    ("IPv4 falls back from a dead address to a pool without a share", replaces_dead_ipv4),
 ];
 
 impl Comparison<'_> {
@@ -131,7 +134,7 @@ fn prefers_destination(it: &Comparison<'_>) -> bool {
 }
 
 /// Version 18 serves a drained server, and 19 replaces it by one that is drained less or not at all.
-/// Among equally drained servers, 19 stays in the serving pool.
+/// Among equally drained servers, 19 stays in the serving pool, and goes home if that fails.
 fn serves_last_resort(it: &Comparison<'_>) -> bool {
     let strength = |server: &Server| {
         it.records()
@@ -146,8 +149,12 @@ fn serves_last_resort(it: &Comparison<'_>) -> bool {
     let added = served.difference(&former).filter_map(strength).max();
     let is_weaker = added < former.difference(&served).filter_map(strength).max();
     let had_pool = |server: &Server| it.before.served(0).iter().any(|it| it.pool == server.pool);
+    let has_failed = matches!(it.action, Action::Health(_, ObserverState::Down))
+        && it.before.served(0).is_disjoint(&former);
     let stays = strongest(it.new) == strongest(it.old)
-        && served.iter().all(|server| strength(server).is_some() && had_pool(server));
+        && served
+            .iter()
+            .all(|server| strength(server).is_some() && (had_pool(server) || has_failed));
     it.answers_differ() && !served.is_empty() && (is_weaker || stays)
 }
 
@@ -210,13 +217,12 @@ fn outranks_force(it: &Comparison<'_>) -> bool {
 
 /// At 18, traffic that an override has diverted stays on its standby for as long as that works.
 fn improves_standby(it: &Comparison<'_>) -> bool {
-    let pools = &it.new.specs[0].pools;
-    let priority = |cluster: &Cluster| {
-        let active = cluster.status(0)?.selection.active.as_ref()?;
-        pools.iter().find(|pool| pool.name == *active).map(|pool| pool.priority)
-    };
+    let priority = |cluster: &Cluster| serving_priority(it, cluster);
+    // A canary that was waiting takes nothing from a pool that has just got all the traffic.
+    let placement = it.new.status(0).and_then(|new| new.guidance.placement.as_ref());
+    let precedes_canary = placement.is_some_and(|placed| placed.had_all);
     let excluded = it.covered_by(excludes);
-    it.old.status(0).is_some_and(|old| old.selection.basis == Basis::Ordered)
+    it.old.status(0).is_some_and(|old| old.selection.basis == Basis::Ordered || precedes_canary)
         && !excluded.is_empty()
         && excluded.is_disjoint(&it.new.served(0))
         && excluded.is_disjoint(&it.old.served(0))
@@ -257,6 +263,40 @@ fn drops_dead_servers(it: &Comparison<'_>) -> bool {
         && old.blocked.is_none()
         && !is_alive(&old.selection.served)
         && it.new.status(0).is_some_and(|new| is_alive(&new.selection.served))
+}
+
+fn serving_priority(it: &Comparison<'_>, cluster: &Cluster) -> Option<u16> {
+    let active = cluster.status(0)?.selection.active.as_ref()?;
+    it.new.specs[0].pools.iter().find(|pool| pool.name == *active).map(|pool| pool.priority)
+}
+
+/// At 18, diverted traffic goes to a remembered standby, or waits there for a failback.
+fn returns_at_once(it: &Comparison<'_>) -> bool {
+    let last_move = it.new.status(0).and_then(|new| new.guidance.last_move.as_ref());
+    is_diverted(it.before)
+        && it.new.answers() != it.before.answers()
+        && (matches!(it.action, Action::Failback) || last_move.is_some_and(|last| last.has_ended))
+        && it.covered_by(excludes).is_disjoint(&it.new.served(0))
+        && serving_priority(it, it.new) < serving_priority(it, it.old)
+}
+
+/// At 18, a service without verdicts serves its excluded first pool, or fails open.
+fn serves_unchecked(it: &Comparison<'_>) -> bool {
+    let Some(new) = it.new.status(0) else { return false };
+    let is_new = it.before.status(0).is_none()
+        || new.endpoints.iter().all(|endpoint| endpoint.verdict == Verdict::Unknown);
+    let excluded = it.covered_by(excludes);
+    is_new && it.answers_differ() && !excluded.is_empty() && excluded.is_disjoint(&it.new.served(0))
+}
+
+/// At 18, IPv4 keeps the dead address of a pool that has a share of 100 %.
+fn replaces_dead_ipv4(it: &Comparison<'_>) -> bool {
+    let is_dead = |cluster: &Cluster| {
+        cluster.status(0).is_some_and(|it| it.selection.is_all_down_in(AddressFamily::Ipv4))
+    };
+    it.records().any(|record| record.effect == IntentEffect::Share(100))
+        && is_dead(it.old)
+        && !is_dead(it.new)
 }
 
 fn excludes(record: &Intent) -> bool {
