@@ -40,6 +40,11 @@ impl TargetState {
         self.opinion.state == ObserverState::Down
     }
 
+    /// Returns `true` until the first probes have given a result or a reason for having none.
+    fn is_pending(&self) -> bool {
+        self.opinion.state == ObserverState::Unknown && self.reason().is_none()
+    }
+
     fn has_no_way(&self) -> bool {
         matches!(self.reason(), Some(AbstentionKind::CutOff | AbstentionKind::NoRoute))
     }
@@ -150,9 +155,12 @@ impl Digest {
     }
 
     /// Makes the opinions on these targets changes again, as far as there are any.
+    ///
+    /// A pending one is left out, because it would erase the opinion that a rename has kept.
     pub fn repeat(&self, targets: Vec<Target>) {
         let Latest { opinions, changed, .. } = &mut *self.lock();
-        changed.extend(targets.into_iter().filter(|target| opinions.contains_key(target)));
+        let has_result = |it: &Target| opinions.get(it).is_some_and(|it| !it.state.is_pending());
+        changed.extend(targets.into_iter().filter(has_result));
     }
 
     /// The targets that began to fail since the last call, ascending: hints for the other observers, never logged.
@@ -198,10 +206,7 @@ impl Digest {
                 let lost_role = old.opinion.role.is_some() && old.opinion.role != new.opinion.role;
                 (new.differs_from(old), new.is_down() || old.is_down() || lost_role)
             }
-            None => {
-                let is_news = new.opinion.state != ObserverState::Unknown || new.reason().is_some();
-                (is_news, new.is_down())
-            }
+            None => (!new.is_pending(), new.is_down()),
         };
         if is_news {
             latest.changed.insert(target.clone());
@@ -332,6 +337,17 @@ mod tests {
         assert_eq!(digest.page(None, 2), (all[..2].to_vec(), false));
         digest.remove(&all[1].target);
         assert_eq!(digest.page(Some(&all[1].target), 2), (all[2..].to_vec(), true));
+    }
+
+    #[test]
+    fn only_opinions_with_a_result_are_repeated() {
+        let digest = Digest::new();
+        let pending = Observation { state: ObserverState::Unknown, ..opinion(0, None) };
+        let all = [pending, opinion(1, None), opinion(2, Some(AbstentionKind::CutOff))];
+        all.iter().for_each(|one| digest.insert(one.clone()));
+        digest.forget_changes();
+        digest.repeat(all.iter().map(|one| one.target.clone()).collect());
+        assert_eq!(digest.take_changes(), all[1..]);
     }
 
     #[test]
