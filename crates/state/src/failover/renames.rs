@@ -27,7 +27,11 @@ use crate::{ServiceState, State};
 type Member<'a> = (&'a Pool, &'a Endpoint);
 
 /// New names by old ones.
-struct Names<N>(BTreeMap<N, N>);
+struct Names<N> {
+    renamed: BTreeMap<N, N>,
+    /// Names whose bearer is removed, and which another takes. It gets a free name until it goes.
+    reused: BTreeSet<N>,
+}
 
 impl<N: Ord + Clone> Names<N> {
     /// Takes the pairs that are renames: each name once, and none onto a name that stays in use.
@@ -40,6 +44,7 @@ impl<N: Ord + Clone> Names<N> {
     {
         let kept: BTreeSet<&N> =
             pairs.clone().filter(|(from, to)| from == to).map(|it| it.0).collect();
+        let surviving: BTreeSet<&N> = pairs.clone().map(|(from, _)| from).collect();
         let mut taken = BTreeSet::new();
         let mut names = BTreeMap::new();
         for (from, to) in pairs {
@@ -47,31 +52,38 @@ impl<N: Ord + Clone> Names<N> {
                 names.insert(from.clone(), to.clone());
             }
         }
-        let mut staying: Vec<N> = old.filter(|name| !names.contains_key(*name)).cloned().collect();
+        let unmapped = old.filter(|name| !names.contains_key(*name)).cloned();
+        let (mut staying, removed): (Vec<N>, Vec<N>) =
+            unmapped.partition(|name| surviving.contains(name));
         while let Some(name) = staying.pop() {
             if let Some(from) = names.iter().find(|(_, to)| **to == name).map(|it| it.0.clone()) {
                 names.remove(&from);
                 staying.push(from);
             }
         }
-        Self(names)
+        let targets: BTreeSet<&N> = names.values().collect();
+        let reused: BTreeSet<N> = removed.into_iter().filter(|it| targets.contains(it)).collect();
+        let freed: Vec<N> = names.keys().filter(|it| !targets.contains(it)).cloned().collect();
+        names.extend(reused.iter().cloned().zip(freed));
+        Self { renamed: names, reused }
     }
 
     fn apply(&self, name: &mut N) {
-        if let Some(new) = self.0.get(name) {
+        if let Some(new) = self.renamed.get(name) {
             *name = new.clone();
         }
     }
 
     fn apply_to_set(&self, names: &mut BTreeSet<N>) {
-        *names = names.iter().map(|name| self.0.get(name).unwrap_or(name).clone()).collect();
+        *names = names.iter().map(|name| self.renamed.get(name).unwrap_or(name).clone()).collect();
     }
 
     fn apply_to_keys<M, V>(&self, map: &mut M)
     where
         M: Default + IntoIterator<Item = (N, V)> + FromIterator<(N, V)>,
     {
-        let renamed = |(name, value): (N, V)| (self.0.get(&name).cloned().unwrap_or(name), value);
+        let renamed =
+            |(name, value): (N, V)| (self.renamed.get(&name).cloned().unwrap_or(name), value);
         *map = take(map).into_iter().map(renamed).collect();
     }
 }
@@ -109,7 +121,16 @@ impl Renames {
     }
 
     fn is_empty(&self) -> bool {
-        self.pools.0.is_empty() && self.endpoints.0.is_empty()
+        self.pools.renamed.is_empty() && self.endpoints.renamed.is_empty()
+    }
+
+    /// Returns `true` if a record names something that is removed, and whose name is reused.
+    fn reuses_name_in(&self, record: &Intent) -> bool {
+        match &record.selector {
+            IntentSelector::Pools(names) => !names.is_disjoint(&self.pools.reused),
+            IntentSelector::Endpoints(names) => !names.is_disjoint(&self.endpoints.reused),
+            IntentSelector::Service => false,
+        }
     }
 
     fn in_override(&self, stored: &Override) -> Override {
@@ -220,7 +241,8 @@ impl State {
             self.put_order(renamed);
         }
         let runs = self.data.runs.values().filter(|run| run.targets.contains_key(&new.id));
-        for id in runs.map(|run| run.id).filter(|_| !renames.pools.0.is_empty()).collect::<Vec<_>>()
+        for id in
+            runs.map(|run| run.id).filter(|_| !renames.pools.renamed.is_empty()).collect::<Vec<_>>()
         {
             let run = self.data.unindexed().runs.get_mut(&id).map(Arc::make_mut);
             if let Some(target) = run.and_then(|run| run.targets.get_mut(&new.id)) {
@@ -257,6 +279,11 @@ impl State {
             let owner = IntentOwner::Failover(failover.id);
             return refused(format!("this removes the target of {owner}"), owner.end_command(id));
         }
+        let mut records = overrides.iter().flat_map(|it| Intent::from_override(it, &stored.spec));
+        if let Some(record) = records.find(|record| renames.reuses_name_in(record)) {
+            let problem = format!("{record}, and this gives that name to other servers");
+            return refused(problem, record.owner.end_command(id));
+        }
         let before = self.named_intents(&stored.spec, &overrides);
         let after = self.named_intents(new, &renamed);
         for [from, to] in kept_servers(&stored.spec, new) {
@@ -290,7 +317,7 @@ impl State {
             .runs
             .values()
             .filter(|it| it.is_open() && self.region_changed_by(it).is_none());
-        if !renames.pools.0.is_empty()
+        if !renames.pools.renamed.is_empty()
             && let Some(run) = open.find(|it| it.targets.contains_key(id))
         {
             let problem =
