@@ -1,5 +1,6 @@
 //! RegistryService: services and endpoints; zones, heartbeats and watches are in files of their own.
 
+use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use futures_util::stream::BoxStream;
@@ -68,7 +69,11 @@ impl Registry {
             let Some(stored) = view.services.get(&service.id) else { return Vec::new() };
             let after = with_leased(service, &stored.spec, &stored.leased);
             let stored = stored.spec.endpoints();
-            let gone = stored.filter(|(_, one)| after.endpoint(&one.name).is_none());
+            let servers: BTreeSet<_> =
+                after.endpoints().map(|(_, it)| (&it.address, it.port)).collect();
+            let gone = stored.filter(|(_, one)| {
+                !servers.contains(&(&one.address, one.port)) && after.endpoint(&one.name).is_none()
+            });
             gone.map(|(_, one)| one.name.to_string()).collect::<Vec<_>>()
         };
         if call.body.validate_only {

@@ -180,6 +180,10 @@ async fn endpoints_come_and_go() {
     let dry = pb::ApplyServiceRequest { validate_only: true, ..apply(service("shop")) };
     let dry = client.apply_service(dry).await.expect("it is possible").into_inner();
     assert_eq!((dry.changed, dry.endpoints_gone), (true, vec!["blue-2".to_owned()]));
+    let mut renamed = pb::ApplyServiceRequest { validate_only: true, ..apply(service("shop")) };
+    renamed.service.as_mut().expect("it is there").pools[0].endpoints[0].name = "navy-1".to_owned();
+    let dry = client.apply_service(renamed).await.expect("it is possible").into_inner();
+    assert_eq!(dry.endpoints_gone, ["blue-2"], "a renamed endpoint is still served");
     let deregistration = pb::DeregisterEndpointRequest {
         request_id: id(),
         service: "shop".to_owned(),
