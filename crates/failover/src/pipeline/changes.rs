@@ -71,7 +71,8 @@ impl<'a> Pipeline<'a> {
         if draft.blocked.is_none() {
             return;
         }
-        let mut next = self.without_failures(&draft.memory, |next| next);
+        let staying = |next| Memory { stays_below_min_up: true, ..next };
+        let mut next = self.without_failures(&draft.memory, staying);
         let answer = self.answer(&mut next);
         if answer.basis == Basis::AllDown || draft.answer.changes_pool(&answer) {
             return;
@@ -79,7 +80,7 @@ impl<'a> Pipeline<'a> {
         self.propose(draft, next, Motive::Failure);
         let affordable = self.affordable_removals(&draft.answer);
         let next = draft.memory.with(Admission::Out, |name| affordable.contains(name));
-        self.propose(draft, next, Motive::Failure);
+        self.propose(draft, staying(next), Motive::Failure);
     }
 
     /// Removes fresh failures. Stale ones leave with them, if something better remains.
@@ -103,6 +104,7 @@ impl<'a> Pipeline<'a> {
 
     /// Replaces a pool that is down: by endpoints that have recovered, or else by a standby.
     fn with_replacements(&self, mut memory: Memory<'a>) -> Memory<'a> {
+        memory.stays_below_min_up = false;
         let is_down = match memory.serving {
             Some(serving) => self.is_down(serving, &memory),
             None => !memory.admission.values().any(|admission| *admission == Admission::In),

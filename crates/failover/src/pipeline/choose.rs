@@ -75,6 +75,13 @@ impl<'a> Pipeline<'a> {
         if self.pin.is_some() {
             return self.pin;
         }
+        let is_short = |pool: &Pool| self.classify(pool, memory) == Some(Class::BelowMinUp);
+        if memory.stays_below_min_up
+            && memory.serving.is_some_and(is_short)
+            && self.is_diverted(home, memory)
+        {
+            return memory.serving;
+        }
         let best = self
             .pools
             .iter()
@@ -141,22 +148,19 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` for the serving pool, and for one whose drain has just ended.
     ///
-    /// A pool that served because of a pin or a preference loses that claim when they end.
+    /// When the pin or preference that chose the serving pool ends, no pool has that claim.
     fn is_incumbent(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
-        let asks_for_it = |record: &Intent| {
+        let chooses_serving = |record: &Intent| {
             matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
-                && record.selector.covers_pool(&pool.name)
+                && memory.serving.is_some_and(|it| record.selector.covers_pool(&it.name))
         };
         let before = self.inputs.previous.overrides;
         let now = self.inputs.overrides;
         let is_drained = |records: &[Intent]| {
             !has_min_up(pool, |it| avoidance(records, &pool.name, &it.name).is_none())
         };
-        if memory.is_serving(pool) {
-            !before.iter().any(asks_for_it) || now.iter().any(asks_for_it)
-        } else {
-            is_drained(before) && !is_drained(now)
-        }
+        let is_released = before.iter().any(chooses_serving) && !now.iter().any(chooses_serving);
+        !is_released && (memory.is_serving(pool) || is_drained(before) && !is_drained(now))
     }
 
     fn override_rank(&self, pool: &Pool) -> OverrideRank {

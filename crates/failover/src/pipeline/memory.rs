@@ -16,6 +16,8 @@ pub(super) struct Memory<'a> {
     pub(super) home: Option<&'a Pool>,
     /// The pool that serves.
     pub(super) serving: Option<&'a Pool>,
+    /// `true` if the serving pool is below `min_up`, and leaving it must pass the gates.
+    pub(super) stays_below_min_up: bool,
     /// The pool that serves the address family which the serving pool lacks.
     pub(super) family_pool: Option<&'a Pool>,
     pub(super) admission: SmallMap<EndpointName, Admission>,
@@ -85,6 +87,7 @@ impl Memory<'_> {
 impl PartialEq for Memory<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.pool_names() == other.pool_names()
+            && self.stays_below_min_up == other.stays_below_min_up
             && self.admission == other.admission
             && self.lowered == other.lowered
             && self.spill_pools == other.spill_pools

@@ -9,6 +9,7 @@ use holdfast_types::spec::{Policy, Pool};
 use super::health::has_min_up;
 use super::{Draft, Memory, Pipeline, Previous};
 use crate::decision::{Basis, Served};
+use crate::intent::IntentEffect;
 use crate::quorum::Verdict;
 use crate::selection::Admission;
 
@@ -54,11 +55,21 @@ impl<'a> Pipeline<'a> {
         Memory {
             home: None,
             serving: self.pool(answer.active.as_ref()),
+            stays_below_min_up: self.stays_below_min_up(),
             family_pool: self.pool(stored.family_pool.as_ref()),
             admission: admissions.collect(),
             lowered: stored.lowered.clone(),
             spill_pools: stored.spill_pools.clone(),
         }
+    }
+
+    /// Returns `true` if the answer was below `min_up` already, and no override opens another pool.
+    fn stays_below_min_up(&self) -> bool {
+        let Previous { answer, overrides, .. } = self.inputs.previous;
+        let serving = self.pool(answer.active.as_ref());
+        serving.is_some_and(|pool| !has_min_up(pool, |endpoint| self.was_served(endpoint)))
+            && overrides.iter().all(|record| self.inputs.overrides.contains(record))
+            && self.records(IntentEffect::Prefer).all(|record| overrides.contains(record))
     }
 
     /// Returns `true` if endpoints are served unchecked, so that a new service resolves at once.
