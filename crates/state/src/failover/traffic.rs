@@ -256,11 +256,8 @@ impl State {
         reason: String,
     ) -> Result<(), Rejection> {
         let id = request.service;
-        // No safety rule refuses the mere end of an override.
-        if self.service(id)?.automatic.active.as_ref() != Some(pool) {
-            for refusal in self.ask_rules(id, Shift::Move, request.overriding)? {
-                work.emit(Some(id), overridden(refusal));
-            }
+        for refusal in self.ask_rules(id, Shift::Move, request.overriding)? {
+            work.emit(Some(id), overridden(refusal));
         }
         let record = Intent {
             owner: IntentOwner::Failback,
