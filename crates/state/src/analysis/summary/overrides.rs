@@ -10,7 +10,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use holdfast_failover::decision::{Basis, BlockReason, Selection};
-use holdfast_failover::intent::{Intent, IntentEffect, IntentObstacle, IntentOwner, IntentStatus};
+use holdfast_failover::intent::{
+    Intent, IntentEffect, IntentObstacle, IntentOwner, IntentStatus, Precedence,
+};
 use holdfast_failover::overrides::{Order, Scope};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::Blocked;
@@ -224,6 +226,10 @@ impl OverrideSummary {
             IntentOwner::Plan(_) => {
                 return format!("holdfast service unplace {service} --reason …");
             }
+            // A failback is refused while the pool that it returns to is drained.
+            IntentOwner::Failover(id) if has_drain(view, service) => {
+                return format!("holdfast override clear {id}");
+            }
             IntentOwner::Override(id) => view.overrides.get(id).map(|stored| &stored.order),
             _ => None,
         };
@@ -237,6 +243,11 @@ impl OverrideSummary {
             _ => self.record.owner.end_command(service),
         }
     }
+}
+
+fn has_drain(view: &View, service: &ServiceId) -> bool {
+    let mut records = view.services.get(service).into_iter().flat_map(|it| &it.guidance.intents);
+    records.any(|record| record.precedence() == Precedence::Drain)
 }
 
 pub(super) fn health_of<'a>(

@@ -42,7 +42,7 @@ pub(super) fn outcome(
     lines.extend(expiring.map(|one| expiry(before, after, &change.goal, one)));
     lines.extend(safety(after, &change.goal));
     lines.extend(caching(before).filter(|_| !change.dns.is_empty()));
-    let undo = undo(before, change);
+    let undo = undo(before, change, expiring);
     lines.extend(undo.iter().map(|command| format!("undo: {command}")));
     let mut data = data(before, change, is_dry_run);
     data["active"] = json!(after.current().map(|pool| pool.name.as_str()));
@@ -195,7 +195,7 @@ fn remaining(now: &Situation, goal: &Goal) -> Vec<String> {
     unhealthy.take(MAX_NAMED).chain(windows).chain(away).collect()
 }
 
-fn undo(before: &Situation, change: &Description) -> Option<String> {
+fn undo(before: &Situation, change: &Description, stored: Option<&pb::Override>) -> Option<String> {
     let id = &before.spec.id;
     let from = |to: &PoolName| {
         before.current().filter(|from| from.name != *to && Some(*from) != before.preferred())
@@ -204,7 +204,13 @@ fn undo(before: &Situation, change: &Description) -> Option<String> {
         |to: &PoolName| from(to).map(|from| format!("holdfast failover {id} --to {}", from.name));
     let failback = || format!("holdfast failback {id}");
     match &change.goal {
-        Goal::Failover(to) => Some(back(to).unwrap_or_else(failback)),
+        Goal::Failover(to) => Some(match stored.filter(|it| it.target.is_some()) {
+            // Something else keeps traffic from the preferred pool, and goes on doing so.
+            Some(stored) if change.ended.is_empty() && from(to).is_some() => {
+                format!("holdfast override clear {}", stored.id)
+            }
+            _ => back(to).unwrap_or_else(failback),
+        }),
         Goal::Failback(to) => back(to),
         Goal::Drain(scope) => {
             let switched = change.switchover.as_ref();
