@@ -117,6 +117,7 @@ fn failover_is_previewed_repeatable_and_undone_by_failback() {
     prints(sandbox, "explain shop", 0, &["holdfast failback shop"]);
 
     prints(sandbox, "failover shop --to ap", 0, &["undo: holdfast failover shop --to us"]);
+    prints(sandbox, "status shop", 0, &["drained, as a last resort: eu, us"]);
     resolves_to(sandbox, AP);
     ends(sandbox, "failover shop --to us", 0);
     resolves_to(sandbox, US);

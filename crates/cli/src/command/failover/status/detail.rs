@@ -33,16 +33,16 @@ impl Detail {
     /// The endpoints that are drained, by name or with their pool.
     fn drained<'a>(&self, spec: &'a pb::Service) -> Vec<&'a str> {
         let is_drained = |pool: &str, endpoint: &str| {
-            self.overrides.iter().filter_map(|one| one.order.as_ref()?.order.as_ref()).any(
-                |order| {
-                    let pb::order::Order::Drain(drained) = order else { return false };
-                    match &drained.scope {
-                        Some(pb::scope::Scope::Endpoint(name)) => name == endpoint,
-                        Some(pb::scope::Scope::Pool(name)) => name == pool,
-                        None => false,
-                    }
-                },
-            )
+            // The summary names the pools that a manual failover avoids.
+            let drains = self.overrides.iter().filter(|one| one.target.is_none());
+            drains.filter_map(|one| one.order.as_ref()?.order.as_ref()).any(|order| {
+                let pb::order::Order::Drain(drained) = order else { return false };
+                match &drained.scope {
+                    Some(pb::scope::Scope::Endpoint(name)) => name == endpoint,
+                    Some(pb::scope::Scope::Pool(name)) => name == pool,
+                    None => false,
+                }
+            })
         };
         let all = spec.pools.iter().flat_map(|pool| {
             pool.endpoints.iter().map(move |one| (pool.name.as_str(), one.name.as_str()))
