@@ -38,6 +38,8 @@ const COMMANDS: &[(&str, Applies)] = &[
     ("a move between standbys passes the gates", standby_move_is_held),
     ("a held server is admitted when unseen or needed", admits_sooner),
     ("the end of an override returns diverted traffic at once", returns_at_once),
+    ("a return that was waiting overrides manual failback", finishes_return),
+    ("a canary takes nothing from a pool that has just got everything", keeps_whole_share),
 ];
 
 /// Rules that give another answer for the same state, and therefore also at the upgrade.
@@ -178,7 +180,10 @@ fn standby_move_is_held(it: &Comparison<'_>) -> bool {
     use BlockReason::{Cooldown, HoldDown, ManualFailback, ManualMode, ObserveMode};
     matches!(
         it.action,
-        Action::Return { .. } | Action::EndWindow(_) | Action::Health(_, ObserverState::Up)
+        Action::Return { .. }
+            | Action::EndWindow(_)
+            | Action::Health(_, ObserverState::Up)
+            | Action::Edit(Edit::RemoveServer(_))
     ) && it.answers_differ()
         && it.new.answers() == it.before.answers()
         && matches!(
@@ -222,8 +227,9 @@ fn improves_standby(it: &Comparison<'_>) -> bool {
     let placement = it.new.status(0).and_then(|new| new.guidance.placement.as_ref());
     let precedes_canary = placement.is_some_and(|placed| placed.had_all);
     let excluded = it.covered_by(excludes);
-    it.old.status(0).is_some_and(|old| old.selection.basis == Basis::Ordered || precedes_canary)
-        && !excluded.is_empty()
+    let has_share = it.records().any(|record| matches!(record.effect, IntentEffect::Share(_)));
+    (is_diverted(it.old) || precedes_canary)
+        && (has_share || !excluded.is_empty())
         && excluded.is_disjoint(&it.new.served(0))
         && excluded.is_disjoint(&it.old.served(0))
         && priority(it.old) == priority(it.before)
@@ -278,6 +284,26 @@ fn returns_at_once(it: &Comparison<'_>) -> bool {
         && (matches!(it.action, Action::Failback) || last_move.is_some_and(|last| last.has_ended))
         && it.covered_by(excludes).is_disjoint(&it.new.served(0))
         && serving_priority(it, it.new) < serving_priority(it, it.old)
+}
+
+/// At 18, a return leaves traffic on a standby if a later evacuation has moved it there.
+fn finishes_return(it: &Comparison<'_>) -> bool {
+    let is_returning = |cluster: &Cluster| {
+        open_runs(cluster).any(|run| run.spec.region.is_some() && run.plan.as_str() != EVACUATE)
+    };
+    is_returning(it.before)
+        && !is_returning(it.old)
+        && blocked_by(it.old) == Some(BlockReason::ManualFailback)
+        && serving_priority(it, it.new) < serving_priority(it, it.old)
+}
+
+/// At 18, traffic had not yet returned to the canary's pool when its first step began.
+fn keeps_whole_share(it: &Comparison<'_>) -> bool {
+    let had_all = |cluster: &Cluster| Some(cluster.status(0)?.guidance.placement.as_ref()?.had_all);
+    had_all(it.old) == Some(false)
+        && had_all(it.new) == Some(true)
+        && it.answers_differ()
+        && it.new.answers() == it.before.answers()
 }
 
 /// At 18, a service without verdicts serves its excluded first pool, or fails open.
