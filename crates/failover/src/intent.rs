@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use crate::decision::Cause;
 use crate::overrides::{Order, Override, Pause, Scope};
 use crate::pauses::PausedPart;
+use crate::placement::Guidance;
 pub use status::IntentStatus;
 
 /// One override of a service.
@@ -246,6 +247,29 @@ impl Intent {
         let preference =
             record.with_effect(IntentEffect::Prefer, IntentSelector::pool(&target.name));
         Vec::from([record, preference])
+    }
+
+    /// Returns a record that avoids endpoints, without an expiry, an actor or a reason.
+    pub fn drain(owner: IntentOwner, selector: IntentSelector, start: Timestamp) -> Self {
+        Self {
+            owner,
+            selector,
+            effect: IntentEffect::Avoid,
+            start,
+            expiry: None,
+            actor: String::new(),
+            reason: String::new(),
+            obstacle: None,
+        }
+    }
+
+    /// Returns the record of a drill's fault, which starts `now` unless it is stored already.
+    pub fn from_fault(guidance: &Guidance, now: Timestamp) -> Option<Self> {
+        let fault = guidance.fault.as_ref()?;
+        let owner = IntentOwner::Drill(fault.drill.clone());
+        let stored = guidance.intents.iter().find(|record| record.owner == owner);
+        let start = stored.map_or(now, |record| record.start);
+        Some(Self::drain(owner, IntentSelector::Endpoints(fault.endpoints.clone()), start))
     }
 
     /// Returns the record of a pause.

@@ -94,7 +94,8 @@ impl State {
         }
         let service = self.data.services.get(id).filter(|it| it.spec.policy == Policy::Failover);
         let Some(service) = service else { return Vec::new() };
-        let (spec, guidance) = (&service.spec, &service.guidance);
+        let spec = &service.spec;
+        let guidance = &service.guidance;
         let is_spare = |(pool, one): &(&Pool, &Endpoint)| {
             let drains = |order: &&Override| match &order.order {
                 Order::Drain(scope) => scope.covers(&one.name, Some(&pool.name)),

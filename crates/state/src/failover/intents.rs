@@ -15,11 +15,13 @@ use holdfast_failover::intent::{
     Intent, IntentEffect, IntentObstacle, IntentOwner, IntentSelector, LastMove, Precedence,
 };
 use holdfast_failover::pauses::pauses_of;
+use holdfast_failover::placement::ServicePlacement;
 use holdfast_failover::ttl::short_ttl;
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_types::id::{ResourceName, RunId};
 use holdfast_types::spec::Service;
 
+use crate::recovery::run::PlanRun;
 use crate::{ServiceState, State};
 
 impl State {
@@ -48,17 +50,7 @@ impl State {
 
     fn plan_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let Some(placed) = &service.guidance.placement else { return Vec::new() };
-        let run = self.data.runs.get(&RunId(placed.run));
-        let drain = Intent {
-            owner: IntentOwner::Plan(placed.plan.clone()),
-            selector: IntentSelector::Pools(placed.layout.drained.clone()),
-            effect: IntentEffect::Avoid,
-            start: placed.set_at,
-            expiry: None,
-            actor: run.map(|run| run.by.name.clone()).unwrap_or_default(),
-            reason: run.map(|run| run.reason.clone()).unwrap_or_default(),
-            obstacle: None,
-        };
+        let drain = plan_drain(placed, self.data.runs.get(&RunId(placed.run)).map(|run| &**run));
         let guide = service.guide(self.data.logic_version);
         let mut records = Vec::new();
         if let Some(pool) = guide.preferred {
@@ -91,20 +83,8 @@ impl State {
 
     /// A fault moves traffic only where a real failure would do so by itself.
     fn drill_intent(&self, service: &ServiceState) -> Option<Intent> {
-        let fault =
-            service.guidance.fault.as_ref().filter(|_| self.faults_move(&service.spec.id))?;
-        let owner = IntentOwner::Drill(fault.drill.clone());
-        let known = service.guidance.intents.iter().find(|record| record.owner == owner);
-        Some(Intent {
-            owner,
-            selector: IntentSelector::Endpoints(fault.endpoints.clone()),
-            effect: IntentEffect::Avoid,
-            start: known.map_or(self.data.at, |record| record.start),
-            expiry: None,
-            actor: String::new(),
-            reason: String::new(),
-            obstacle: None,
-        })
+        Intent::from_fault(&service.guidance, self.data.at)
+            .filter(|_| self.faults_move(&service.spec.id))
     }
 
     /// Returns what the open maintenance windows ask of a service.
@@ -219,6 +199,16 @@ impl ServiceState {
         let by = by.map(|(record, _)| record.clone());
         let from = from.active.clone();
         self.guidance.last_move = Some(Box::new(LastMove { cause, from, by, has_ended }));
+    }
+}
+
+/// Returns the record that avoids the pools which a plan has drained.
+pub(crate) fn plan_drain(placed: &ServicePlacement, run: Option<&PlanRun>) -> Intent {
+    let drained = IntentSelector::Pools(placed.layout.drained.clone());
+    Intent {
+        actor: run.map(|run| run.by.name.clone()).unwrap_or_default(),
+        reason: run.map(|run| run.reason.clone()).unwrap_or_default(),
+        ..Intent::drain(IntentOwner::Plan(placed.plan.clone()), drained, placed.set_at)
     }
 }
 

@@ -10,7 +10,7 @@ mod evaluate;
 mod expected_downtime;
 mod failure_ratios;
 mod frozen_selector;
-mod intents;
+pub(crate) mod intents;
 mod missing_quorum;
 pub(crate) mod observers;
 pub mod offline_override;

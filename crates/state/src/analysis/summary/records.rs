@@ -3,7 +3,6 @@
 //! From logic version 19, each decision stores them. Below it, they are derived from their owners.
 
 use alloc::collections::{BTreeMap, BTreeSet};
-use alloc::string::String;
 use alloc::vec::Vec;
 
 use holdfast_failover::intent::{
@@ -19,6 +18,7 @@ use holdfast_types::spec::Policy;
 use holdfast_types::time::Timestamp;
 
 use crate::analysis::steering_windows::SteeringWindows;
+use crate::failover::intents::plan_drain;
 use crate::view::View;
 
 /// Reads the records of any service of a view.
@@ -93,7 +93,7 @@ impl Owners<'_> {
             let record = Intent {
                 expiry: Some(window.span.until),
                 reason: window.spec.reason.clone(),
-                ..drain(owner, IntentSelector::Endpoints(endpoints), window.span.from)
+                ..Intent::drain(owner, IntentSelector::Endpoints(endpoints), window.span.from)
             };
             if window.spec.effects.contains(&Effect::HoldFailback) {
                 let pools = IntentSelector::Pools(pools);
@@ -110,12 +110,7 @@ impl Owners<'_> {
 
 fn plan_records(view: &View, status: &ServiceStatus) -> Vec<Intent> {
     let Some(placed) = &status.guidance.placement else { return Vec::new() };
-    let drained = IntentSelector::Pools(placed.layout.drained.clone());
-    let mut record = drain(IntentOwner::Plan(placed.plan.clone()), drained, placed.set_at);
-    if let Some(run) = view.runs.get(&RunId(placed.run)) {
-        record.actor.clone_from(&run.by.name);
-        record.reason.clone_from(&run.reason);
-    }
+    let record = plan_drain(placed, view.runs.get(&RunId(placed.run)).map(|run| &**run));
     let effect = match status.spec.policy {
         Policy::Failover if placed.is_whole() => IntentEffect::Prefer,
         _ => IntentEffect::Share(placed.layout.share),
@@ -127,22 +122,6 @@ fn plan_records(view: &View, status: &ServiceStatus) -> Vec<Intent> {
 
 fn drill_record(status: &ServiceStatus) -> Option<Intent> {
     let fault = status.guidance.fault.as_ref()?;
-    let owner = IntentOwner::Drill(fault.drill.clone());
-    let stored = status.guidance.intents.iter().find(|record| record.owner == owner);
-    let start = stored.map(|record| record.start).unwrap_or_default();
-    let endpoints = IntentSelector::Endpoints(fault.endpoints.clone());
-    Some(Intent { expiry: Some(fault.until), ..drain(owner, endpoints, start) })
-}
-
-fn drain(owner: IntentOwner, selector: IntentSelector, start: Timestamp) -> Intent {
-    Intent {
-        owner,
-        selector,
-        effect: IntentEffect::Avoid,
-        start,
-        expiry: None,
-        actor: String::new(),
-        reason: String::new(),
-        obstacle: None,
-    }
+    let record = Intent::from_fault(&status.guidance, Timestamp::default())?;
+    Some(Intent { expiry: Some(fault.until), ..record })
 }
