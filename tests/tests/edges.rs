@@ -43,8 +43,9 @@ const EDGES: &[(&str, &str)] = &[
     ),
     (
         "cli",
-        "state audit backup calendar console host probe report seal wire notify oidc present gateway",
+        "state audit backup calendar client console host probe report seal wire notify oidc present gateway",
     ),
+    ("client", "state host present wire"),
     ("holdfast", "state agent alloc check cli host record wire"),
     ("check", ""),
     ("record", "check wire"),
@@ -53,7 +54,7 @@ const EDGES: &[(&str, &str)] = &[
     ("tests", "state audit backup check notify record wire"),
     ("fuzz", "state dns seal sign wire"),
     ("bench", "state wire"),
-    ("kubernetes", "types failover host present wire"),
+    ("kubernetes", "types failover client host present wire"),
 ];
 
 /// The crates of the replicated state machine.
@@ -75,7 +76,7 @@ const RESTRICTED: &[(&str, &str)] = &[
     ("hickory-server", "dns"),
     ("kube", "kubernetes"),
     ("k8s-openapi", "kubernetes"),
-    ("prost", "proto wire api gateway xds consensus cli console bench"),
+    ("prost", "proto wire api gateway xds consensus cli client console bench"),
     ("prost-types", "proto wire api"),
 ];
 

@@ -10,6 +10,8 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
+use holdfast_client::connection::TokenSource;
 use holdfast_gateway::MAX_TOKEN_BYTES;
 use holdfast_host::SystemClock;
 use holdfast_notify::{Courier, Outbound};
@@ -36,8 +38,7 @@ const REFRESH_PAUSE: Duration = Duration::from_secs(15);
 /// The CAs of a cluster, and the token for its agents.
 pub(crate) struct Bearer {
     pub authorities: Vec<CertificateFacts>,
-    /// Set when a wait for an agent to fetch the signing key was in vain, until a call succeeds.
-    pub has_waited: AtomicBool,
+    has_waited: AtomicBool,
     token: Token,
 }
 
@@ -142,34 +143,10 @@ impl Bearer {
         Some(Self { token: Token::Stored(logins, Box::new(Mutex::new(login))), ..self })
     }
 
-    pub(crate) fn tls(&self) -> ClientTlsConfig {
-        let authorities = self.authorities.iter().map(|one| Certificate::from_pem(one.pem()));
-        ClientTlsConfig::new().ca_certificates(authorities).timeout(HANDSHAKE_TIMEOUT)
-    }
-
-    /// Returns the value of the header `authorization`.
-    pub(crate) fn authorization(&self) -> Option<MetadataValue<Ascii>> {
-        let text = match &self.token {
-            Token::Absent => return None,
-            Token::Fixed(token) => format!("Bearer {token}"),
-            Token::Stored(_, login) => format!("Bearer {}", locked(login).tokens.id_token),
-        };
-        let mut value: MetadataValue<Ascii> = text.parse().ok()?;
-        value.set_sensitive(true);
-        Some(value)
-    }
-
-    /// Makes a stored login due for a refresh; `false` if the token is not from a login.
-    pub(crate) fn mark_refused(&self) -> bool {
-        let Token::Stored(_, login) = &self.token else { return false };
-        locked(login).tokens.refresh_at = Timestamp(0);
-        true
-    }
-
     /// Refreshes a stored login that expires soon, and returns whether that was due.
     ///
     /// Errors: it has expired, and cannot be refreshed.
-    pub(crate) async fn refresh(&self) -> Result<bool, Failure> {
+    async fn refresh_if_due(&self) -> Result<bool, Failure> {
         let Token::Stored(logins, login) = &self.token else { return Ok(false) };
         let old = locked(login).clone();
         if clock::now() < old.tokens.refresh_at {
@@ -184,6 +161,42 @@ impl Bearer {
             Err(_) => login.tokens.refresh_at = login.tokens.expires_at.min(now + REFRESH_PAUSE),
         }
         Ok(true)
+    }
+}
+
+impl TokenSource for Bearer {
+    fn authorities(&self) -> &[CertificateFacts] {
+        &self.authorities
+    }
+
+    fn tls(&self) -> ClientTlsConfig {
+        let authorities = self.authorities.iter().map(|one| Certificate::from_pem(one.pem()));
+        ClientTlsConfig::new().ca_certificates(authorities).timeout(HANDSHAKE_TIMEOUT)
+    }
+
+    fn authorization(&self) -> Option<MetadataValue<Ascii>> {
+        let text = match &self.token {
+            Token::Absent => return None,
+            Token::Fixed(token) => format!("Bearer {token}"),
+            Token::Stored(_, login) => format!("Bearer {}", locked(login).tokens.id_token),
+        };
+        let mut value: MetadataValue<Ascii> = text.parse().ok()?;
+        value.set_sensitive(true);
+        Some(value)
+    }
+
+    fn mark_refused(&self) -> bool {
+        let Token::Stored(_, login) = &self.token else { return false };
+        locked(login).tokens.refresh_at = Timestamp(0);
+        true
+    }
+
+    fn refresh(&self) -> BoxFuture<'_, Result<bool, Failure>> {
+        Box::pin(self.refresh_if_due())
+    }
+
+    fn has_waited(&self) -> &AtomicBool {
+        &self.has_waited
     }
 }
 

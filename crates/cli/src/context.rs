@@ -3,23 +3,21 @@
 //! Options stand above the environment, and that above the file. Plaintext is taken for loopback addresses only, so
 //! that a forgotten flag cannot send orders in clear through a network.
 
-use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use holdfast_client::certificate_reload::Following;
+pub(crate) use holdfast_client::connection::{Connection, MAX_MEMBERS, Security, split_address};
+use holdfast_client::connection::{check_address, check_plaintext};
 use holdfast_host::mistakes;
 use holdfast_types::Timestamp;
-use holdfast_wire::tls::{CertificateFacts, TlsFiles, TlsMaterial};
+use holdfast_wire::tls::TlsFiles;
 use serde::Deserialize;
 
 use crate::bearer::{Bearer, token_from_environment};
-use crate::certificate_reload::Following;
 use crate::failure::Failure;
 use crate::options::{Options, parse_group};
 use crate::text_input;
-
-/// The most members that are asked one after the other.
-pub(crate) const MAX_MEMBERS: usize = 32;
 
 /// The context that `holdfast init` and `holdfast join` write, for users who have none of their own.
 pub(crate) const SYSTEM_CONTEXT: &str = "/etc/holdfast/context.toml";
@@ -76,47 +74,6 @@ impl ContextTls {
     }
 }
 
-/// How a client proves who it is.
-#[derive(Debug, Clone)]
-pub(crate) enum Security {
-    /// Mutual TLS.
-    Mutual(Arc<Following>),
-    /// TLS with a bearer token.
-    Bearer(Arc<Bearer>),
-    /// Nobody proves anything; on loopback only.
-    Plaintext,
-}
-
-impl Security {
-    /// The certificate that new connections show, if they do.
-    pub(crate) fn material(&self) -> Option<Arc<TlsMaterial>> {
-        match self {
-            Self::Mutual(following) => Some(following.material()),
-            Self::Bearer(_) | Self::Plaintext => None,
-        }
-    }
-
-    /// The trusted CAs; none in plaintext.
-    pub(crate) fn authorities(&self) -> Vec<CertificateFacts> {
-        match self {
-            Self::Mutual(following) => following.material().authorities().to_vec(),
-            Self::Bearer(bearer) => bearer.authorities.clone(),
-            Self::Plaintext => Vec::new(),
-        }
-    }
-}
-
-/// Whom to ask, and how.
-#[derive(Debug, Clone)]
-pub(crate) struct Connection {
-    /// Members, `host:port`, at least one.
-    pub members: Vec<String>,
-    /// How to prove who asks.
-    pub security: Security,
-    /// The group that is to answer, if one is named.
-    pub group: Option<String>,
-}
-
 impl ContextFile {
     /// Reads a context file; relative paths in it are relative to it. Errors: what is wrong, with line and column.
     pub(crate) fn read(path: &Path) -> Result<Self, Failure> {
@@ -156,52 +113,36 @@ pub(crate) fn config_directory() -> Option<PathBuf> {
     Some(config.join("holdfast"))
 }
 
-impl Connection {
-    /// Makes a connection of what was given. Errors: what is missing or wrong, and how to give it.
-    pub(crate) fn new(options: &Options, now: Timestamp) -> Result<Self, Failure> {
-        let context = ContextFile::chosen(options)?;
-        Self::merge(options, context, now)
-    }
+/// Makes a connection of what was given. Errors: what is missing or wrong, and how to give it.
+pub(crate) fn connection(options: &Options, now: Timestamp) -> Result<Connection, Failure> {
+    let context = ContextFile::chosen(options)?;
+    merge(options, context, now)
+}
 
-    /// Returns the agents' addresses and their CAs, for commands that manage logins.
-    pub(crate) fn without_credentials(options: &Options) -> Result<(Vec<String>, Bearer), Failure> {
-        let context = ContextFile::chosen(options)?;
-        let tls = context.tls.below(options);
-        if options.plaintext || context.plaintext && tls.ca.is_none() {
-            return Err(Failure::usage("a cluster without TLS has no logins")
-                .next("run commands with --plaintext and without a login"));
-        }
-        Ok((members(options, context.endpoints)?, trusting(&tls)?))
+/// Returns the agents' addresses and their CAs, for commands that manage logins.
+pub(crate) fn without_credentials(options: &Options) -> Result<(Vec<String>, Bearer), Failure> {
+    let context = ContextFile::chosen(options)?;
+    let tls = context.tls.below(options);
+    if options.plaintext || context.plaintext && tls.ca.is_none() {
+        return Err(Failure::usage("a cluster without TLS has no logins")
+            .next("run commands with --plaintext and without a login"));
     }
+    Ok((members(options, context.endpoints)?, trusting(&tls)?))
+}
 
-    fn merge(options: &Options, context: ContextFile, now: Timestamp) -> Result<Self, Failure> {
-        let members = members(options, context.endpoints)?;
-        let tls = context.tls.below(options);
-        let flags_name_files = ContextTls::default().below(options) != ContextTls::default();
-        let plaintext = options.plaintext || context.plaintext && !flags_name_files;
-        let security =
-            if plaintext { Security::Plaintext } else { authenticated(tls, &members, now)? };
-        members.iter().try_for_each(|member| check_plaintext(member, &security))?;
-        let group = options.in_group.clone().filter(|name| !name.is_empty());
-        let group = group.or(context.group).filter(|name| !name.is_empty());
-        if let Some(name) = &group {
-            parse_group(name).map_err(Failure::usage)?;
-        }
-        Ok(Self { members, security, group })
+fn merge(options: &Options, context: ContextFile, now: Timestamp) -> Result<Connection, Failure> {
+    let members = members(options, context.endpoints)?;
+    let tls = context.tls.below(options);
+    let flags_name_files = ContextTls::default().below(options) != ContextTls::default();
+    let plaintext = options.plaintext || context.plaintext && !flags_name_files;
+    let security = if plaintext { Security::Plaintext } else { authenticated(tls, &members, now)? };
+    members.iter().try_for_each(|member| check_plaintext(member, &security))?;
+    let group = options.in_group.clone().filter(|name| !name.is_empty());
+    let group = group.or(context.group).filter(|name| !name.is_empty());
+    if let Some(name) = &group {
+        parse_group(name).map_err(Failure::usage)?;
     }
-
-    /// The same, with another member alone.
-    pub(crate) fn only(&self, member: &str) -> Result<Self, Failure> {
-        check_address(member)?;
-        check_plaintext(member, &self.security)?;
-        Ok(Self { members: vec![member.to_owned()], ..self.clone() })
-    }
-
-    /// The same, with those members alone for which `stays` holds.
-    pub(crate) fn retain(&self, stays: impl Fn(&str) -> bool) -> Self {
-        let members = self.members.iter().filter(|member| stays(member)).cloned().collect();
-        Self { members, ..self.clone() }
-    }
+    Ok(Connection { members, security, group })
 }
 
 /// Returns the agents' addresses from the options, or else those of the context.
@@ -277,39 +218,6 @@ fn listed(missing: &[&str]) -> String {
     format!("{} {verb}", missing.join(" and "))
 }
 
-/// Splits `host:port`; the host of an IPv6 address stands in brackets.
-pub(crate) fn split_address(address: &str) -> Option<(&str, u16)> {
-    let (host, port) = address.rsplit_once(':')?;
-    let port: u16 = port.parse().ok()?;
-    let bracketed = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
-    if bracketed.is_none() && host.contains(':') {
-        return None;
-    }
-    let host = bracketed.unwrap_or(host);
-    (port > 0 && !host.is_empty()).then_some((host, port))
-}
-
-fn check_address(address: &str) -> Result<(), Failure> {
-    let legal = |b: u8| b.is_ascii_alphanumeric() || matches!(b, b'.' | b'-' | b'_' | b':' | b'%');
-    match split_address(address) {
-        Some((host, _)) if host.bytes().all(legal) => Ok(()),
-        _ => Err(Failure::usage(format!("{address:?} is not a valid member address"))
-            .next("write HOST:PORT, such as 10.1.0.4:7444 or [2001:db8::4]:7444")),
-    }
-}
-
-fn check_plaintext(member: &str, security: &Security) -> Result<(), Failure> {
-    let host = split_address(member).map_or("", |(host, _)| host);
-    let loopback = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
-    match security {
-        Security::Plaintext if !loopback => Err(Failure::usage(format!(
-            "{member} is not a loopback address, and plaintext is allowed only on loopback"
-        ))
-        .next("use --ca, --cert and --key instead of --plaintext")),
-        _ => Ok(()),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
@@ -330,7 +238,7 @@ mod tests {
 
     fn connect(flags: &[&str], context: &str) -> Result<Connection, Failure> {
         let context = toml::from_str(context).expect("TOML");
-        Connection::merge(&options(flags), context, NOW)
+        merge(&options(flags), context, NOW)
     }
 
     #[test]
@@ -408,14 +316,14 @@ mod tests {
         let text = "endpoints = [\"10.0.0.1:7444\"]\n[tls]\nca = \"ca.pem\"\ncert = \"op.pem\"\nkey = \"op.key\"\n";
         std::fs::write(&file, text).expect("written");
         let context = ContextFile::read(&file).expect("readable");
-        let connection = Connection::merge(&options(&[]), context, NOW).expect("complete");
+        let connection = merge(&options(&[]), context, NOW).expect("complete");
         assert!(matches!(connection.security, Security::Mutual(_)));
         assert!(connection.only("10.0.0.2:7444").is_ok());
 
         let (without_certificate, _) = text.split_once("cert =").expect("it has one");
         std::fs::write(&file, without_certificate).expect("written");
         let context = ContextFile::read(&file).expect("readable");
-        let failure = Connection::merge(&options(&[]), context, NOW).expect_err("no credential");
+        let failure = merge(&options(&[]), context, NOW).expect_err("no credential");
         assert!(failure.message().starts_with("you are not logged in"), "{failure}");
 
         std::fs::write(&file, "endpoint = []").expect("written");

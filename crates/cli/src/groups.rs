@@ -27,7 +27,9 @@ use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
 
-pub(crate) use self::hints::GroupHints;
+pub(crate) use holdfast_client::GroupHints;
+
+pub(crate) use self::hints::GroupAdvice;
 use self::reach::{Reach, is_of, reach_of};
 use self::scope::Scope;
 use crate::cli::{Cli, Command};

@@ -4,7 +4,6 @@
 //! Commands send requests and print results; decisions are left to the cluster.
 
 mod bearer;
-mod certificate_reload;
 mod cli;
 pub mod client;
 pub mod clock;
@@ -14,13 +13,11 @@ mod context;
 mod dns_client;
 pub mod durable;
 pub mod exit;
-pub mod failure;
 mod groups;
 mod manifest;
 mod number;
 pub mod options;
 pub mod output;
-mod polling;
 mod progress;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]
@@ -41,10 +38,12 @@ use std::path::Path;
 use clap::error::ContextKind;
 use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _};
 use futures_util::future::LocalBoxFuture;
+use holdfast_client::polling;
 use holdfast_present::{events, humanize};
 use holdfast_types::pem;
 use tokio::runtime::Runtime;
 
+pub use holdfast_client::failure;
 pub use holdfast_present::placement;
 
 use crate::cli::{Cli, Command};

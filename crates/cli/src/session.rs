@@ -7,7 +7,7 @@ use holdfast_types::hash::Hash;
 
 use crate::client::Client;
 use crate::clock;
-use crate::context::Connection;
+use crate::context;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
@@ -61,7 +61,7 @@ impl Session {
         let client = match &self.shared {
             Some(shared) => shared.apart().numbered(request_id),
             None => {
-                let connection = Connection::new(&self.options, clock::now())?;
+                let connection = context::connection(&self.options, clock::now())?;
                 Client::new(connection, request_id, self.options.patience())?
             }
         };

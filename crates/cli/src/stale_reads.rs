@@ -437,4 +437,20 @@ mod tests {
         let as_of = client.as_of().get().expect("it is marked");
         assert_eq!((&as_of["node"], &as_of["index"]), (&json!(client.last_asked()), &json!(null)));
     }
+
+    #[tokio::test]
+    async fn a_read_waits_once_for_a_silent_member() {
+        let hanging = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let members = [hanging.local_addr().expect("bound").to_string()];
+        let (session, _) = command(&members, "status --timeout 500ms");
+        let client = session.client().expect("usable");
+        let calls = std::cell::Cell::new(0);
+        let reading = read(&client, "show the status", false, async |channel, _| {
+            calls.set(calls.get() + 1);
+            let request = client.request(pb::GetStatusRequest::default());
+            crate::client::status(channel).get_status(request).await
+        });
+        assert_eq!(reading.await.expect_err("it hangs").exit(), Exit::Unavailable);
+        assert_eq!(calls.get(), 1);
+    }
 }

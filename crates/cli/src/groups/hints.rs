@@ -1,8 +1,6 @@
 //! Tells people where `--in` matters: what a command has left out, and which group its advice means.
 
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
-
+use holdfast_client::GroupHints;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 
 use super::scope::Scope;
@@ -14,34 +12,21 @@ const PROGRAM: &str = "holdfast ";
 /// Commands that also find deleted declarations, which have no owner any more.
 const OF_THE_PAST: [&str; 3] = ["diff", "history", "rollback"];
 
-/// What the answers to one command have said of the groups.
-#[derive(Debug, Default)]
-pub(crate) struct GroupHints {
-    /// The region group that answered.
-    pub group: OnceLock<String>,
-    /// The region groups, if there are any and the command named no group.
-    pub others: OnceLock<Vec<String>>,
-    /// Set if the cluster has region groups.
-    pub several: OnceLock<()>,
-    /// Whether the command leaves out region groups, and has not said so yet.
-    pub owes_warning: AtomicBool,
-    /// The drift that a change caused in the group that answered.
-    pub drift: OnceLock<holdfast_wire::pb::v1::Drift>,
+/// Adds `--in` to advice, according to the group that answered.
+pub(crate) trait GroupAdvice {
+    /// Advice whose commands reach the group that answered.
+    fn aim(&self, advice: &str) -> String;
+    /// A failure whose next step minds the groups.
+    fn advise(&self, command: &str, failure: Failure) -> Failure;
 }
 
-impl GroupHints {
-    /// The region groups that nobody has asked, as a list.
-    fn unasked(&self) -> Option<String> {
-        self.others.get().filter(|_| self.group.get().is_none()).map(|all| all.join(", "))
-    }
-
-    /// Advice whose commands reach the group that answered.
-    pub(crate) fn aim(&self, advice: &str) -> String {
+impl GroupAdvice for GroupHints {
+    fn aim(&self, advice: &str) -> String {
         let mut pieces = advice.split(PROGRAM);
         let mut text = pieces.next().unwrap_or_default().to_owned();
         for piece in pieces {
             text.push_str(PROGRAM);
-            if let Some(group) = piece.lines().next().and_then(|line| self.group_for(line)) {
+            if let Some(group) = piece.lines().next().and_then(|line| group_for(self, line)) {
                 text.extend(["--in ", group, " "]);
             }
             text.push_str(piece);
@@ -49,31 +34,7 @@ impl GroupHints {
         text
     }
 
-    /// Returns the group that a command must name, if it would not find the one that answered.
-    fn group_for(&self, command: &str) -> Option<&str> {
-        let (scope, rest) = Scope::read(command).filter(|(_, rest)| !rest.contains("--in "))?;
-        let region = self.group.get().map(String::as_str);
-        match scope {
-            Scope::Partial | Scope::Log | Scope::Chosen => region,
-            Scope::ById(_) if rest.starts_with(' ') => {
-                region.or(self.several.get().map(|()| GLOBAL_NAME))
-            }
-            _ => None,
-        }
-    }
-
-    /// Returns, once, the warning that a command leaves out the region groups.
-    ///
-    /// It is due at the first answer: the command may prompt, fail or never end.
-    pub(crate) fn left_out(&self) -> Option<String> {
-        let others = self.unasked().filter(|_| self.owes_warning.swap(false, Ordering::Relaxed))?;
-        Some(format!(
-            "! this covers only the global group; for a region group ({others}), add --in GROUP"
-        ))
-    }
-
-    /// A failure whose next step minds the groups.
-    pub(super) fn advise(&self, command: &str, failure: Failure) -> Failure {
+    fn advise(&self, command: &str, failure: Failure) -> Failure {
         if command == "report" && failure.exit() == Exit::Unavailable && self.others.get().is_some()
         {
             return failure.also("another group reports the time that a service was there: add --in global, or --in REGION");
@@ -90,8 +51,24 @@ impl GroupHints {
     }
 }
 
+/// Returns the group that a command must name, if it would not find the one that answered.
+fn group_for<'a>(hints: &'a GroupHints, command: &str) -> Option<&'a str> {
+    let (scope, rest) = Scope::read(command).filter(|(_, rest)| !rest.contains("--in "))?;
+    let region = hints.group.get().map(String::as_str);
+    match scope {
+        Scope::Partial | Scope::Log | Scope::Chosen => region,
+        Scope::ById(_) if rest.starts_with(' ') => {
+            region.or(hints.several.get().map(|()| GLOBAL_NAME))
+        }
+        _ => None,
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use std::sync::OnceLock;
+    use std::sync::atomic::AtomicBool;
+
     use clap::CommandFactory as _;
     use tonic::Status;
 

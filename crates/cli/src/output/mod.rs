@@ -9,12 +9,14 @@ mod table;
 pub(crate) mod tree;
 
 use std::io::{self, IsTerminal as _, Write as _};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use holdfast_present::sanitize::shown_lines;
 use holdfast_types::control_chars::changes_direction;
 use serde_json::Value;
 
+pub(crate) use holdfast_client::AsOf;
+pub use holdfast_client::note;
 pub(crate) use holdfast_present::sanitize::{SECRET, fact, shown};
 pub(crate) use joined::GroupPart;
 pub(crate) use table::{Cell, Table, Tone};
@@ -199,9 +201,6 @@ fn yaml(data: &Value) -> Result<String, Failure> {
     Ok(if text.contains(changes_direction) { pretty(data) } else { text })
 }
 
-/// How old the data is that no quorum confirmed; empty where one did.
-pub(crate) type AsOf = Arc<OnceLock<Value>>;
-
 /// Where output goes, and in which form.
 #[derive(Debug, Clone)]
 pub struct Output {
@@ -301,12 +300,6 @@ fn write(text: &str) -> Result<(), Failure> {
         io::ErrorKind::BrokenPipe => Failure::closed(),
         _ => Failure::error(format!("cannot write to standard output: {error}")),
     })
-}
-
-/// Tells people something beside the output.
-pub fn note(text: &str) {
-    // Nothing can be told where standard error is closed.
-    let _ = writeln!(io::stderr().lock(), "{}", shown_lines(text));
 }
 
 #[cfg(test)]

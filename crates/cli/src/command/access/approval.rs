@@ -14,9 +14,6 @@ use crate::manifest::{Manifest, spec_of};
 use crate::output::{Cell, Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
 
-/// Reason of the error for a change that waits for its approval.
-const APPROVAL_REQUIRED: &str = "APPROVAL_REQUIRED";
-
 /// Subcommands of `approval`.
 #[derive(Debug, clap::Subcommand)]
 pub(crate) enum Args {
@@ -49,13 +46,6 @@ pub(crate) struct DecideArgs {
     /// Comment for the requester and the audit log.
     #[arg(long, default_value = "", value_name = "TEXT", hide_default_value = true)]
     comment: String,
-}
-
-impl Failure {
-    /// Returns `true` if the change was accepted as a request, and waits for a second person.
-    pub(crate) fn awaits_approval(&self) -> bool {
-        self.reason() == Some(APPROVAL_REQUIRED)
-    }
 }
 
 /// Runs a subcommand.

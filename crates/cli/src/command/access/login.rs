@@ -11,7 +11,7 @@ use tonic::{Code, Response};
 use crate::bearer::logins::{Login, Logins, Target};
 use crate::bearer::{Bearer, check_token_size, provider, provider_failure, token_from_environment};
 use crate::client::{Client, cluster, rpc};
-use crate::context::{Connection, ContextTls, Security};
+use crate::context::{Connection, ContextTls, Security, without_credentials};
 use crate::failure::Failure;
 use crate::output::{Page, note, shown};
 use crate::session::{Outcome, Session};
@@ -19,7 +19,7 @@ use crate::survey::cluster_of;
 
 /// Signs in with the device flow, and stores the tokens if the cluster accepts them.
 pub(crate) async fn login(session: &Session) -> Outcome {
-    let (members, anonymous) = Connection::without_credentials(&session.options)?;
+    let (members, anonymous) = without_credentials(&session.options)?;
     let logins = Logins::of_user()?;
     let mut target = Target::new(&anonymous.authorities, &members);
     let connect = |bearer: Bearer| {
@@ -111,7 +111,7 @@ fn warnings(
 
 /// Deletes the stored tokens, and revokes the refresh token at the provider.
 pub(crate) async fn logout(session: &Session) -> Outcome {
-    let (members, anonymous) = Connection::without_credentials(&session.options)?;
+    let (members, anonymous) = without_credentials(&session.options)?;
     let logins = Logins::of_user()?;
     let lock = logins.lock().await?;
     let removed = logins.remove(&Target::new(&anonymous.authorities, &members))?;

@@ -7,7 +7,7 @@ use holdfast_types::RequestId;
 use super::{CERT_MODE, write};
 use crate::client::Client;
 use crate::clock;
-use crate::context::Connection;
+use crate::context;
 use crate::durable;
 use crate::failure::Failure;
 use crate::options::Options;
@@ -21,7 +21,7 @@ pub(super) async fn known_endpoints(options: &Options, cluster: &str) -> Vec<Str
     if !given.is_empty() {
         return given;
     }
-    let current = Connection::new(options, clock::now()).ok().filter(|connection| {
+    let current = context::connection(options, clock::now()).ok().filter(|connection| {
         let material = connection.security.material();
         material.is_some_and(|material| material.identity().cluster.as_deref() == Some(cluster))
     });

@@ -38,6 +38,7 @@ use serde_json::{Value, json};
 use crate::command::recovery::safety;
 use crate::command::zones::zone;
 use crate::exit::Exit;
+use crate::groups::GroupAdvice as _;
 use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::survey::survey;

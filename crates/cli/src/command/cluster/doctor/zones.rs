@@ -70,7 +70,7 @@ fn keys(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
 mod tests {
     use super::super::Level;
     use super::*;
-    use crate::failure::tests::denied;
+    use crate::testing::denied;
 
     #[test]
     fn a_key_that_a_zone_names_and_nobody_added_is_to_be_looked_at() {

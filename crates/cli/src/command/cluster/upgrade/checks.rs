@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::facts::Facts;
 use super::{Conditions, version};
 use crate::command::cluster::finalize_upgrade::left_behind;
-use crate::groups::GroupHints;
+use crate::groups::{GroupAdvice as _, GroupHints};
 use crate::humanize;
 use crate::output::{Cell, Tone};
 use crate::survey::{Margin, Member, Survey};

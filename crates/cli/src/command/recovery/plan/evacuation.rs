@@ -13,6 +13,7 @@ use super::{StartArgs, fetch, follow, render, start};
 use crate::client::{Client, plans, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
+use crate::groups::GroupAdvice as _;
 use crate::output::{GroupPart, Page, note};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::read;

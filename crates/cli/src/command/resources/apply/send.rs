@@ -19,6 +19,7 @@ use crate::client::{Client, registry, rpc};
 use crate::command::monitoring::label_values::matchers_of;
 use crate::command::resources::drift;
 use crate::failure::Failure;
+use crate::groups::GroupAdvice as _;
 use crate::manifest::Manifest;
 use crate::progress::Progress;
 

@@ -8,7 +8,7 @@ use rustls::pki_types::UnixTime;
 use super::super::Level;
 use super::*;
 use crate::failure::Tried;
-use crate::failure::tests::denied;
+use crate::testing::denied;
 
 fn member(id: u64, answer: Option<pb::GetClusterResponse>) -> Member {
     let listed = pb::Member {

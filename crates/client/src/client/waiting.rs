@@ -3,6 +3,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use holdfast_present::humanize;
 use holdfast_state::cluster::membership::STILL_CATCHING_UP;
 use holdfast_types::time::millis;
 use tokio::time::Instant;
@@ -12,8 +13,7 @@ use tonic::{Response, Status};
 use super::{Answer, Client};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::humanize;
-use crate::output::note;
+use crate::note;
 use crate::polling::Polling;
 
 /// The pause before all members are asked again.
@@ -46,7 +46,7 @@ impl NoteThrottle {
 impl Client {
     /// As [`Client::call`], for a change that has a number: asks again until it is known whether it was made, or the time
     /// is over. Where the cluster answered this command before, it also waits for a leader.
-    pub(crate) async fn settle<T>(
+    pub async fn settle<T>(
         &self,
         what: impl AsRef<str>,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
@@ -63,7 +63,7 @@ impl Client {
         settling.await
     }
 
-    pub(crate) async fn settle_in_silence<T>(
+    pub async fn settle_in_silence<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
@@ -96,7 +96,7 @@ impl Client {
     /// Repeats a change while the leader refuses it because its member still catches up.
     ///
     /// The leader waits only for a part of one attempt, and proposes nothing that it refuses so.
-    pub(crate) async fn once_caught_up<T>(
+    pub async fn once_caught_up<T>(
         &self,
         change: impl AsyncFn() -> Result<T, Failure>,
     ) -> Result<T, Failure> {

@@ -20,10 +20,11 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 
-use super::{Client, cluster};
+use super::Client;
+use crate::GroupHints;
 use crate::failure::Failure;
-use crate::groups::GroupHints;
-use crate::output::note;
+use crate::note;
+use crate::stubs::cluster;
 
 /// What a client's requests are about, and what it has heard.
 #[derive(Debug, Clone, Default)]
@@ -44,7 +45,7 @@ pub(super) struct GroupTarget {
 
 impl Client {
     /// A client of the group of this name, with time of its own.
-    pub(crate) fn in_group(&self, name: &str) -> Self {
+    pub fn in_group(&self, name: &str) -> Self {
         let mut client = self.apart();
         client.connection.group = Some(name.to_owned());
         client.aim.told = Arc::default();
@@ -56,26 +57,26 @@ impl Client {
 
     /// Forgets the group that is named, for what is only right if all groups take part.
     #[must_use]
-    pub(crate) fn of_all_groups(mut self) -> Self {
+    pub fn of_all_groups(mut self) -> Self {
         self.connection.group = None;
         self
     }
 
     /// Knows that the other groups are asked the same.
     #[must_use]
-    pub(crate) fn one_of_all(mut self) -> Self {
+    pub fn one_of_all(mut self) -> Self {
         self.aim.is_one_of_all = true;
         self
     }
 
     /// Returns `true` if it asks a region group, and the global group is asked the same.
-    pub(crate) fn is_beside_global(&self) -> bool {
+    pub fn is_beside_global(&self) -> bool {
         self.aim.is_one_of_all && self.group().is_some_and(|group| group != GLOBAL_NAME)
     }
 
     /// Asks the owner of an object, such as `service/shop`, unless a group is named.
     #[must_use]
-    pub(crate) fn about(mut self, object: Option<String>) -> Self {
+    pub fn about(mut self, object: Option<String>) -> Self {
         self.aim.about = object;
         self.aim.told = Arc::default();
         self
@@ -83,47 +84,47 @@ impl Client {
 
     /// Notes there what its answers say of the groups.
     #[must_use]
-    pub(crate) fn telling(mut self, told: Arc<GroupHints>) -> Self {
+    pub fn telling(mut self, told: Arc<GroupHints>) -> Self {
         self.aim.told = told;
         self
     }
 
     /// What its answers have said of the groups, since it was last aimed.
-    pub(crate) fn told(&self) -> &GroupHints {
+    pub fn told(&self) -> &GroupHints {
         &self.aim.told
     }
 
     /// Is refused where another group than the asked one has this service.
     #[must_use]
-    pub(crate) fn declaring(mut self, service: &ServiceId) -> Self {
+    pub fn declaring(mut self, service: &ServiceId) -> Self {
         self.aim.declares = Some(service.to_string());
         self
     }
 
     /// The group that is named, if one is.
-    pub(crate) fn group(&self) -> Option<&str> {
+    pub fn group(&self) -> Option<&str> {
         self.connection.group.as_deref()
     }
 
     /// The region groups that its answers so far have named; none where a group is named.
-    pub(crate) fn other_groups(&self) -> Vec<String> {
+    pub fn other_groups(&self) -> Vec<String> {
         if self.group().is_some() { Vec::new() } else { self.aim.heard.borrow().clone() }
     }
 
     /// The group that has answered, if its answers say that the cluster has several.
-    pub(crate) fn sole_group(&self) -> Option<String> {
+    pub fn sole_group(&self) -> Option<String> {
         let answered = self.aim.told.group.get().map(String::as_str).or(self.group());
         let has_several = !self.aim.heard.borrow().is_empty();
         has_several.then(|| answered.unwrap_or(GLOBAL_NAME).to_owned())
     }
 
     /// What short time limits get on top, because the agents are far apart.
-    pub(crate) fn leeway(&self) -> Duration {
+    pub fn leeway(&self) -> Duration {
         Duration::from_millis(self.aim.leeway_ms.load(Ordering::Relaxed).into())
     }
 
     /// Waits until an answer names region groups.
-    pub(crate) async fn groups_heard(&self) {
+    pub async fn groups_heard(&self) {
         // The sender is a part of `self`, so this cannot fail.
         let _ = self.aim.heard.subscribe().wait_for(|groups| !groups.is_empty()).await;
     }

@@ -11,7 +11,7 @@ const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_
 
 /// The pauses between the looks of one wait, and its patience.
 #[derive(Debug)]
-pub(crate) struct Polling {
+pub struct Polling {
     pause: Duration,
     patience: Duration,
     since: Instant,
@@ -19,22 +19,22 @@ pub(crate) struct Polling {
 
 impl Polling {
     /// Begins a wait that gives up after this time, unless it is renewed.
-    pub(crate) fn within(patience: Duration) -> Self {
+    pub fn within(patience: Duration) -> Self {
         Self { pause: PAUSES.0, patience, since: Instant::now() }
     }
 
     /// Gives the wait its whole patience again, as after an answer.
-    pub(crate) fn renew(&mut self) {
+    pub fn renew(&mut self) {
         self.since = Instant::now();
     }
 
     /// Returns `true` if the patience is used up.
-    pub(crate) fn is_over(&self) -> bool {
+    pub fn is_over(&self) -> bool {
         self.since.elapsed() >= self.patience
     }
 
     /// Pauses before the next look.
-    pub(crate) async fn pause(&mut self) {
+    pub async fn pause(&mut self) {
         sleep(self.pause).await;
         self.pause = (self.pause * 2).min(PAUSES.1);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use holdfast_wire::tls::TlsMaterial;
 use tonic::transport::{Channel, Endpoint};
 
-use crate::context::Security;
+use crate::connection::Security;
 use crate::failure::Failure;
 
 /// How long one member may take to accept a connection.
@@ -22,20 +22,20 @@ type Line = (Channel, Option<Arc<TlsMaterial>>);
 
 /// An agent. Clones share the connection.
 #[derive(Debug, Clone)]
-pub(crate) struct Member {
+pub struct Member {
     pub address: String,
     line: Arc<Mutex<Line>>,
 }
 
 impl Member {
     /// Prepares a connection, which the first request opens. Errors: the address is not usable.
-    pub(crate) fn new(address: &str, security: &Security) -> Result<Self, Failure> {
+    pub fn new(address: &str, security: &Security) -> Result<Self, Failure> {
         let line = Arc::new(Mutex::new(connect(address, security)?));
         Ok(Self { address: address.to_owned(), line })
     }
 
     /// Its connection, which is a new one after the certificate's files have changed.
-    pub(crate) fn channel(&self, security: &Security) -> Channel {
+    pub fn channel(&self, security: &Security) -> Channel {
         let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
         if let (Some(shown), Some(newest)) = (&line.1, security.material())
             && !Arc::ptr_eq(shown, &newest)

@@ -9,8 +9,6 @@ use std::time::Duration;
 use holdfast_types::Timestamp;
 use holdfast_wire::tls::{TlsError, TlsFiles, TlsMaterial};
 
-use crate::clock;
-
 /// Pause between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Time in which `ca renew` replaces the second half of a pair.
@@ -18,11 +16,11 @@ const OTHER_HALF: Duration = Duration::from_millis(200);
 
 /// The newest usable certificate of some files.
 #[derive(Debug)]
-pub(crate) struct Following(Mutex<Arc<TlsMaterial>>);
+pub struct Following(Mutex<Arc<TlsMaterial>>);
 
 impl Following {
     /// Reads the files now, and again until the result is dropped. Errors: what is wrong with them now.
-    pub(crate) fn begin(files: TlsFiles, now: Timestamp) -> Result<Arc<Self>, TlsError> {
+    pub fn begin(files: TlsFiles, now: Timestamp) -> Result<Arc<Self>, TlsError> {
         let first = TlsMaterial::load(&files, now).or_else(|error| match error {
             TlsError::KeyMismatch { .. } => {
                 std::thread::park_timeout(OTHER_HALF);
@@ -38,7 +36,7 @@ impl Following {
     }
 
     /// What new connections are made with.
-    pub(crate) fn material(&self) -> Arc<TlsMaterial> {
+    pub fn material(&self) -> Arc<TlsMaterial> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 }
@@ -47,7 +45,7 @@ fn follow(following: &Weak<Following>, files: &TlsFiles) {
     loop {
         std::thread::park_timeout(LOOK_EVERY);
         let Some(following) = following.upgrade() else { return };
-        if let Ok(new) = TlsMaterial::load(files, clock::now())
+        if let Ok(new) = TlsMaterial::load(files, crate::now())
             && !new.is_same(&following.material())
         {
             *following.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);

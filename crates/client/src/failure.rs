@@ -7,16 +7,18 @@
 use std::error::Error as _;
 use std::fmt;
 
+use holdfast_present::sanitize::shown;
 use holdfast_present::traffic::{Refusal, RefusalKind};
 use holdfast_wire::wording::reworded;
 use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use crate::exit::Exit;
-use crate::output::shown;
 
 /// How rustls says that the certificate of the other side has ended.
-pub(crate) const ENDED_CERTIFICATE: &str = "certificate expired";
+pub const ENDED_CERTIFICATE: &str = "certificate expired";
+/// Reason of the error for a change that waits for its approval.
+const APPROVAL_REQUIRED: &str = "APPROVAL_REQUIRED";
 /// The reason of a refusal for want of a right.
 const PERMISSION_DENIED: &str = "PERMISSION_DENIED";
 
@@ -41,7 +43,7 @@ struct Parts {
 
 /// A member that was asked, and what came of it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Tried {
+pub struct Tried {
     /// Its address.
     pub member: String,
     /// Why it gave no answer.
@@ -77,7 +79,7 @@ impl Failure {
     }
 
     /// Nobody reads the output any more: nothing is wrong and there is nothing to say.
-    pub(crate) fn closed() -> Self {
+    pub fn closed() -> Self {
         let mut failure = Self::new(Exit::Success, "the output was closed");
         failure.0.quiet = true;
         failure
@@ -137,13 +139,13 @@ impl Failure {
     }
 
     /// The number of the request; the first one given stays.
-    pub(crate) fn request(mut self, id: impl fmt::Display) -> Self {
+    pub fn request(mut self, id: impl fmt::Display) -> Self {
         self.0.request_id.get_or_insert_with(|| id.to_string());
         self
     }
 
     /// The members that were asked.
-    pub(crate) fn tried(mut self, tried: Vec<Tried>) -> Self {
+    pub fn tried(mut self, tried: Vec<Tried>) -> Self {
         self.0.tried = tried;
         self
     }
@@ -155,30 +157,30 @@ impl Failure {
     }
 
     /// What else is known, under a title such as `done:`.
-    pub(crate) fn fact(mut self, title: &'static str, text: String) -> Self {
+    pub fn fact(mut self, title: &'static str, text: String) -> Self {
         self.0.facts.push((title, text));
         self
     }
 
     /// Another next step than the one that was given.
-    pub(crate) fn instead(mut self, next: impl Into<String>) -> Self {
+    pub fn instead(mut self, next: impl Into<String>) -> Self {
         self.0.next = Some(next.into());
         self
     }
 
     /// A next step beside the one that was given.
-    pub(crate) fn also(self, next: impl fmt::Display) -> Self {
+    pub fn also(self, next: impl fmt::Display) -> Self {
         let given = self.0.next.clone();
         self.instead(given.map_or_else(|| next.to_string(), |given| format!("{given}; {next}")))
     }
 
     /// The next step that is given.
-    pub(crate) fn next_step(&self) -> Option<&str> {
+    pub fn next_step(&self) -> Option<&str> {
         self.0.next.as_deref()
     }
 
     /// The stable reason of a refusal.
-    pub(crate) fn reason(&self) -> Option<&str> {
+    pub fn reason(&self) -> Option<&str> {
         self.0.reason.as_deref()
     }
 
@@ -193,32 +195,32 @@ impl Failure {
     }
 
     /// What the first member that was asked said.
-    pub(crate) fn first_problem(&self) -> Option<&str> {
+    pub fn first_problem(&self) -> Option<&str> {
         self.0.tried.first().map(|tried| tried.problem.as_str())
     }
 
     /// What each member that was asked said.
-    pub(crate) fn problems(&self) -> impl Iterator<Item = &str> {
+    pub fn problems(&self) -> impl Iterator<Item = &str> {
         self.0.tried.iter().map(|tried| tried.problem.as_str())
     }
 
     /// Whether a member runs, and its certificate has ended.
-    pub(crate) fn is_ended_certificate(&self) -> bool {
+    pub fn is_ended_certificate(&self) -> bool {
         self.problems().any(|problem| problem.contains(ENDED_CERTIFICATE))
     }
 
     /// Whether what was asked for does not exist.
-    pub(crate) fn is_about_absence(&self) -> bool {
+    pub fn is_about_absence(&self) -> bool {
         self.0.code == Some(tonic::Code::NotFound)
     }
 
     /// Whether the agent is too old to know the method.
-    pub(crate) fn is_unsupported(&self) -> bool {
+    pub fn is_unsupported(&self) -> bool {
         self.0.code == Some(tonic::Code::Unimplemented)
     }
 
     /// Whether the caller lacks a right that it needs.
-    pub(crate) fn is_denied(&self) -> bool {
+    pub fn is_denied(&self) -> bool {
         self.reason() == Some(PERMISSION_DENIED)
     }
 
@@ -227,8 +229,13 @@ impl Failure {
         self.0.open
     }
 
+    /// Returns `true` if the change was accepted as a request, and waits for a second person.
+    pub fn awaits_approval(&self) -> bool {
+        self.reason() == Some(APPROVAL_REQUIRED)
+    }
+
     /// Whether there is nothing to say.
-    pub(crate) fn is_quiet(&self) -> bool {
+    pub fn is_quiet(&self) -> bool {
         self.0.quiet
     }
 }
@@ -253,7 +260,7 @@ fn next_for(code: tonic::Code) -> Option<&'static str> {
 }
 
 /// Why a member gave no answer: the stable reason that it told, else everything that is known.
-pub(crate) fn problem_of(status: &Status) -> String {
+pub fn problem_of(status: &Status) -> String {
     match status.get_details_error_info() {
         Some(told) if !told.reason.is_empty() => told.reason,
         _ => causes(status),
@@ -264,7 +271,7 @@ pub(crate) fn problem_of(status: &Status) -> String {
 const TRANSPORT: &str = "transport error";
 
 /// The whole chain of causes of a status, without repetitions.
-pub(crate) fn causes(status: &Status) -> String {
+pub fn causes(status: &Status) -> String {
     let mut texts: Vec<String> = Vec::new();
     if !status.message().is_empty() && status.message() != TRANSPORT {
         texts.push(status.message().to_owned());
@@ -324,18 +331,11 @@ impl From<Refusal> for Failure {
 }
 
 #[cfg(test)]
-pub(crate) mod tests {
+mod tests {
     use super::*;
     use std::collections::HashMap;
     use tonic::Code;
     use tonic_types::ErrorDetails;
-
-    /// What comes of a caller who lacks a right.
-    pub(crate) fn denied() -> Failure {
-        let details = ErrorDetails::with_error_info(PERMISSION_DENIED, "holdfast", []);
-        let status = Status::with_error_details(Code::PermissionDenied, "no role", details);
-        Failure::refused("look", &status)
-    }
 
     fn refusal() -> Status {
         let metadata = HashMap::from([

@@ -8,7 +8,7 @@ use tonic::metadata::{Ascii, MetadataMap, MetadataValue};
 use tonic::transport::Channel;
 
 use super::{Answer, Attempt, Client};
-use crate::context::Security;
+use crate::connection::Security;
 use crate::failure::Failure;
 
 /// The longest name in that header.
@@ -24,7 +24,7 @@ const MAX_PAUSES: u32 = 6;
 
 impl Client {
     /// Adds who asks, unless the certificate says so, and which group is asked.
-    pub(crate) fn identify(&self, metadata: &mut MetadataMap) {
+    pub fn identify(&self, metadata: &mut MetadataMap) {
         self.address(metadata);
         let (header, value) = match &self.connection.security {
             Security::Mutual(_) => return,
@@ -37,7 +37,7 @@ impl Client {
     }
 
     /// Refreshes a stored login if that is due. The time for it does not count against the timeout.
-    pub(crate) async fn refresh_login(&self) -> Result<(), Failure> {
+    pub async fn refresh_login(&self) -> Result<(), Failure> {
         if let Security::Bearer(bearer) = &self.connection.security
             && bearer.refresh().await?
         {
@@ -62,12 +62,12 @@ impl Client {
         loop {
             self.refresh_login().await?;
             let answer = self.ask_in_turn(what, attempt, was_open).await;
-            bearer.has_waited.fetch_and(answer.is_err(), Relaxed);
+            bearer.has_waited().fetch_and(answer.is_err(), Relaxed);
             let certain = answer.as_ref().err().filter(|failure| !failure.is_open());
             match certain.and_then(Failure::reason) {
                 Some(KEYS_MISSING) if self.remaining() > KEYS_PAUSE => {
-                    if pauses == MAX_PAUSES || bearer.has_waited.load(Relaxed) {
-                        bearer.has_waited.store(true, Relaxed);
+                    if pauses == MAX_PAUSES || bearer.has_waited().load(Relaxed) {
+                        bearer.has_waited().store(true, Relaxed);
                         return answer;
                     }
                     pauses += 1;

@@ -1,5 +1,5 @@
 use super::*;
-use crate::testing::nobody;
+use crate::stubs::status;
 use holdfast_wire::pb::v1 as pb;
 use pb::status_service_server::{StatusService, StatusServiceServer};
 use tokio::net::TcpListener;
@@ -51,6 +51,12 @@ async fn serve(member: impl Member) -> String {
         tonic::transport::Server::builder().add_service(StatusServiceServer::new(Served(member)));
     tokio::spawn(server.serve_with_incoming(incoming));
     address
+}
+
+/// An address at which nothing listens.
+async fn nobody() -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    listener.local_addr().expect("bound").to_string()
 }
 
 async fn ask(members: Vec<String>) -> Result<Answer<pb::GetStatusResponse>, Failure> {
@@ -341,18 +347,9 @@ fn parts_of_a_request_have_numbers_of_their_own() {
 }
 
 #[tokio::test]
-async fn a_read_waits_once_for_a_silent_member() {
-    let hanging = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let members = vec![hanging.local_addr().expect("bound").to_string()];
-    let connection = Connection { members, security: Security::Plaintext, group: None };
+async fn a_timeout_of_the_transport_counts_as_silence() {
+    let connection = Connection { members: vec![], security: Security::Plaintext, group: None };
     let client = Client::new(connection, RequestId(7), LEAST_ATTEMPT).expect("usable");
-    let calls = Cell::new(0);
-    let read = crate::stale_reads::read(&client, "show the status", false, async |channel, _| {
-        calls.set(calls.get() + 1);
-        status(channel).get_status(client.request(pb::GetStatusRequest::default())).await
-    });
-    assert_eq!(read.await.expect_err("it hangs").exit(), Exit::Unavailable);
-    assert_eq!(calls.get(), 1);
     // With a longer limit, the transport notices the silence first.
     for problem in ["http2 error: keep-alive timed out", "TLS handshake timeout."] {
         let tried = Tried { member: "a1".into(), problem: problem.into() };

@@ -1,0 +1,33 @@
+//! The API client of the CLI, the guard and the Kubernetes controller.
+//!
+//! A [`Client`] sends each request to the right group, retries it at other agents, and returns a
+//! typed [`failure::Failure`].
+
+pub mod certificate_reload;
+mod client;
+pub mod connection;
+pub mod exit;
+pub mod failure;
+mod group_hints;
+pub mod polling;
+pub mod stubs;
+
+use std::io::{self, Write as _};
+
+use holdfast_host::SystemClock;
+use holdfast_present::sanitize::shown_lines;
+use holdfast_types::Timestamp;
+use holdfast_types::seam::Clock as _;
+
+pub use crate::client::{Answer, AsOf, Client, Member, passes_over, value_of};
+pub use crate::group_hints::GroupHints;
+
+/// Tells people something beside the output.
+pub fn note(text: &str) {
+    // Nothing can be told where standard error is closed.
+    let _ = writeln!(io::stderr().lock(), "{}", shown_lines(text));
+}
+
+fn now() -> Timestamp {
+    SystemClock.now()
+}
