@@ -104,7 +104,7 @@ const NEEDS: [(&str, Need); 143] = {
         ("CredentialService/CreateJoinToken", On(Administer, "cluster/members")),
         ("CredentialService/CancelJoinToken", On(Administer, "cluster/members")),
         ("CredentialService/CreateReusableToken", On(Administer, "cluster/members")),
-        // The handler accepts only the certificate of a member.
+        // The handler decides who may renew.
         ("CredentialService/RenewCertificate", Judged),
         // Everyone manages their own API tokens.
         ("CredentialService/CreateApiToken", Judged),

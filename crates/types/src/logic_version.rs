@@ -214,6 +214,8 @@ pub const TEAM_OWNERSHIP: u32 = 18;
 pub const BOUNDED_DAMPING: u32 = 19;
 /// The cluster's budgets serve tiers in order, and a drill's result includes the wait for them.
 pub const BUDGETS_BY_TIER: u32 = 19;
+/// Workloads and host operators can renew their own certificates.
+pub const CLIENT_RENEWAL: u32 = 19;
 /// The setting `exempt_outages`.
 pub const EXEMPT_OUTAGES: u32 = 19;
 /// Panic, flapping and alerts ignore endpoints that are expected to be down, and panic needs a

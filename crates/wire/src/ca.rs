@@ -4,6 +4,8 @@
 //! connection. Agents' certificates also hold the addresses they are dialled at. The authority is a pair of PEM texts;
 //! where to keep them is the caller's business.
 
+mod terms;
+
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -18,6 +20,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
+pub use self::terms::{OPERATOR_PREFIX, Terms};
 use crate::tls::CertificateFacts;
 
 /// The longest validity, in days: a hundred years.
@@ -141,7 +144,7 @@ impl Authority {
     fn named(cluster: &str, name: &str, now: Timestamp, days: u32) -> Result<Self, CaError> {
         check_name("the cluster's name", cluster)?;
         let key = KeyPair::generate().map_err(library)?;
-        let (mut params, _) = parameters(name, now, days)?;
+        let (mut params, _) = parameters(name, now, Terms::days(days)?)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(format!("spiffe://{cluster}"))?];
@@ -197,8 +200,18 @@ impl Authority {
     /// Makes a key and signs a certificate for it, which ends with the authority's at the latest. Errors: a name or the
     /// validity is not possible, or the authority has ended.
     pub fn issue(&self, subject: &Subject, now: Timestamp, days: u32) -> Result<Issued, CaError> {
+        self.issue_on(subject, now, Terms::days(days)?)
+    }
+
+    /// As [`Authority::issue`], on these terms.
+    pub fn issue_on(
+        &self,
+        subject: &Subject,
+        now: Timestamp,
+        terms: Terms,
+    ) -> Result<Issued, CaError> {
         let key = KeyPair::generate().map_err(library)?;
-        let (cert_pem, expires) = self.sign(subject, &key, now, days)?;
+        let (cert_pem, expires) = self.sign(subject, &key, now, terms)?;
         Ok(Issued { cert_pem, key_pem: key.serialize_pem(), expires })
     }
 
@@ -210,8 +223,19 @@ impl Authority {
         now: Timestamp,
         days: u32,
     ) -> Result<String, CaError> {
+        self.certify_on(subject, public_key, now, Terms::days(days)?)
+    }
+
+    /// As [`Authority::certify`], on these terms.
+    pub fn certify_on(
+        &self,
+        subject: &Subject,
+        public_key: &[u8],
+        now: Timestamp,
+        terms: Terms,
+    ) -> Result<String, CaError> {
         let key = SubjectPublicKeyInfo::from_der(public_key).map_err(library)?;
-        Ok(self.sign(subject, &key, now, days)?.0)
+        Ok(self.sign(subject, &key, now, terms)?.0)
     }
 
     fn sign(
@@ -219,10 +243,10 @@ impl Authority {
         subject: &Subject,
         key: &impl PublicKeyData,
         now: Timestamp,
-        days: u32,
+        terms: Terms,
     ) -> Result<(String, Timestamp), CaError> {
         check_name("the holder's name", &subject.name)?;
-        let (mut params, mut expires) = parameters(&subject.name, now, days)?;
+        let (mut params, mut expires) = parameters(&subject.name, now, terms)?;
         let ends = self.facts()?.ends;
         if ends <= now {
             return Err(CaError::Ended(ends));
@@ -319,20 +343,20 @@ fn why_no_key(text: &str, error: &rcgen::Error) -> String {
 fn parameters(
     name: &str,
     now: Timestamp,
-    days: u32,
+    terms: Terms,
 ) -> Result<(CertificateParams, Timestamp), CaError> {
-    if days == 0 || days > MAX_VALIDITY_DAYS {
-        return Err(CaError::Validity(days));
-    }
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let begins = Duration::from_secs(now.before(BACKDATED).0 / 1000);
-    let ends = Duration::from_secs(now.0 / 1000) + DAY * days;
+    let ends = Duration::from_secs(now.0 / 1000) + terms.lifetime;
     let mut params = CertificateParams::default();
     params.not_before = epoch + begins;
     params.not_after = epoch + ends;
     params.serial_number = Some(serial()?);
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
+    if terms.temporary {
+        params.distinguished_name.push(DnType::from_oid(&terms::DESCRIPTION), terms::NOT_RENEWABLE);
+    }
     Ok((params, Timestamp(ends.as_secs() * 1000)))
 }
 

@@ -83,7 +83,7 @@ async fn ask(address: &str, material: &TlsMaterial) -> Result<String, String> {
         .map_err(|error| error.to_string())?;
     let channel = endpoint.connect().await.map_err(|error| error.to_string())?;
     let mut client = CredentialServiceClient::new(channel);
-    let response = client.renew_certificate(RenewCertificateRequest {}).await;
+    let response = client.renew_certificate(RenewCertificateRequest::default()).await;
     Ok(response.map_err(|status| status.message().to_owned())?.into_inner().certificate)
 }
 

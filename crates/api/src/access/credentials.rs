@@ -131,9 +131,12 @@ impl CredentialService for Handler {
         let shown = certificate_of(&request);
         let call = Call::of(request)?;
         let shown = shown.filter(|_| !call.caller.has_token());
-        let certificate = renewal::renew(&self.0, shown, call.within).await?;
-        tracing::info!(agent = %call.caller.actor.name, "signed a renewed certificate");
-        Ok(Response::new(pb::RenewCertificateResponse { certificate }))
+        let mut response = renewal::trusted_authorities(&self.0);
+        if !call.body.authorities_only {
+            response.certificate = renewal::renew(&self.0, shown, call.within).await?;
+            tracing::info!(holder = %call.caller.actor.name, "signed a renewed certificate");
+        }
+        Ok(Response::new(response))
     }
 }
 

@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt as _;
 use holdfast_types::pem;
-use holdfast_wire::ca::{Authority, CertificateRole, Subject};
+use holdfast_wire::ca::{Authority, CertificateRole, Subject, Terms};
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -91,6 +91,9 @@ pub(crate) struct IssueArgs {
     /// Validity of the certificate, in days.
     #[arg(long, default_value_t = DAYS, value_name = "DAYS")]
     days: u32,
+    /// Do not let the holder renew the certificate, so that its access ends after --days.
+    #[arg(long, conflicts_with = "address")]
+    no_renew: bool,
 }
 
 /// What a certificate entitles to.
@@ -179,8 +182,9 @@ fn issue(args: IssueArgs, endpoints: &[String]) -> Result<Page, Failure> {
         dns_names: args.dns,
         addresses: args.address,
     };
-    let issued = authority
-        .issue(&subject, clock::now(), args.days)
+    let issued = Terms::days(args.days)
+        .map(|terms| Terms { temporary: args.no_renew, ..terms })
+        .and_then(|terms| authority.issue_on(&subject, clock::now(), terms))
         .map_err(|error| Failure::error(error.to_string()))?;
     let out = args.out.unwrap_or_else(|| args.dir.clone());
     let (cert, key) =
@@ -286,6 +290,7 @@ mod tests {
                 dir: dir.into(),
                 out: None,
                 days: 5,
+                no_renew: false,
             },
             &[],
         )

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_types::{Timestamp, pem};
-use holdfast_wire::ca::{Authority, CaError, Subject};
+use holdfast_wire::ca::{Authority, CaError, Subject, Terms};
 use holdfast_wire::tls::CertificateFacts;
 use serde_json::{Value, json};
 
@@ -103,12 +103,14 @@ impl<'a> Renewer<'a> {
         let before = (old.facts.ends.0.saturating_sub(old.facts.begins.0) / DAY_MS).max(1);
         let before = u32::try_from(before).ok().filter(|_| old.facts.ends < signer.ends);
         let days = self.days.or(before).unwrap_or(DAYS);
+        let temporary = Terms::of(&old.facts).temporary;
+        let terms = Terms { temporary, ..Terms::days(days).map_err(failed)? };
         let has_key = old.file.with_extension("key").exists();
         let (cert_pem, key_pem) = if self.new_key.unwrap_or(has_key || is_revoked) {
-            let issued = self.authority.issue(&subject, now, days).map_err(failed)?;
+            let issued = self.authority.issue_on(&subject, now, terms).map_err(failed)?;
             (issued.cert_pem, Some(issued.key_pem))
         } else {
-            let certified = self.authority.certify(&subject, &old.facts.public_key, now, days);
+            let certified = self.authority.certify_on(&subject, &old.facts.public_key, now, terms);
             (certified.map_err(failed)?, None)
         };
         Ok(Successor { old, new: facts_of(&cert_pem)?, key_pem })

@@ -1,0 +1,74 @@
+//! How long a certificate lasts, and whether its holder may renew it.
+
+use std::time::Duration;
+
+use holdfast_state::ActorKind;
+use holdfast_types::Timestamp;
+use x509_parser::prelude::{FromDer as _, X509Certificate};
+
+use super::{BACKDATED, CaError, DAY, MAX_VALIDITY_DAYS, cluster_of};
+use crate::tls::CertificateFacts;
+
+/// The attribute `description` of a subject (RFC 4519, 2.5).
+pub(super) const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
+/// The description of a temporary certificate.
+pub(super) const NOT_RENEWABLE: &str = "not renewable";
+/// What precedes the host in the name of the administrator that `init` and `join` create.
+pub const OPERATOR_PREFIX: &str = "operator@";
+
+/// The terms on which a certificate is issued.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Terms {
+    /// Time from issue to expiry.
+    pub lifetime: Duration,
+    /// Whether the issuer has forbidden the holder to renew it.
+    pub temporary: bool,
+}
+
+impl Terms {
+    /// The usual terms. Errors: the validity is not possible.
+    pub fn days(days: u32) -> Result<Self, CaError> {
+        if days == 0 || days > MAX_VALIDITY_DAYS {
+            return Err(CaError::Validity(days));
+        }
+        Ok(Self { lifetime: DAY * days, temporary: false })
+    }
+
+    /// Reads the terms of a certificate.
+    pub fn of(certificate: &CertificateFacts) -> Self {
+        let span = Duration::from_millis(certificate.ends.0.saturating_sub(certificate.begins.0));
+        let lifetime = if span > BACKDATED { span - BACKDATED } else { span };
+        let temporary = X509Certificate::from_der(certificate.der()).is_ok_and(|(_, parsed)| {
+            parsed.subject().iter_attributes().any(|one| one.as_str().ok() == Some(NOT_RENEWABLE))
+        });
+        Self { lifetime: lifetime.min(DAY * MAX_VALIDITY_DAYS), temporary }
+    }
+}
+
+impl CertificateFacts {
+    /// Whether a client may renew it: it is a workload's or a host operator's, and not temporary.
+    pub fn is_renewable_by_client(&self) -> bool {
+        let qualifies = self.identity.as_ref().is_some_and(|identity| match identity.kind {
+            ActorKind::Workload => true,
+            ActorKind::Person => identity.name.starts_with(OPERATOR_PREFIX),
+            ActorKind::Agent | ActorKind::System => false,
+        });
+        qualifies && !Terms::of(self).temporary
+    }
+
+    /// When a client starts to renew it: with a third of its lifetime left.
+    pub fn renewal_starts(&self) -> Timestamp {
+        self.ends.before(Terms::of(self).lifetime / 3)
+    }
+
+    /// Whether this is a CA that Holdfast created for this cluster.
+    pub fn is_authority_of(&self, cluster: &str) -> bool {
+        let named = X509Certificate::from_der(self.der()).ok().and_then(|(_, it)| cluster_of(&it));
+        self.holder.starts_with("holdfast CA ") && named.as_deref() == Some(cluster)
+    }
+
+    /// Whether this CA comes before another in a bundle. A rotation appends the new CA.
+    pub fn precedes(&self, other: &Self, bundle: &[Self]) -> bool {
+        bundle.iter().skip_while(|one| *one != self).skip(1).any(|one| one == other)
+    }
+}
