@@ -9,6 +9,7 @@ use std::sync::Arc;
 use holdfast_client::certificate_reload::Following;
 pub(crate) use holdfast_client::connection::{Connection, MAX_MEMBERS, Security, split_address};
 use holdfast_client::connection::{check_address, check_plaintext};
+use holdfast_client::store::Store;
 use holdfast_host::mistakes;
 use holdfast_types::Timestamp;
 use holdfast_wire::tls::TlsFiles;
@@ -96,14 +97,22 @@ impl ContextFile {
 
     /// The context that is meant: the one named, else the default one where it exists, else none.
     fn chosen(options: &Options) -> Result<Self, Failure> {
-        // An empty variable is an unset one.
-        if let Some(path) = options.context.as_ref().filter(|path| !path.as_os_str().is_empty()) {
-            return Self::read(path);
-        }
-        let own = config_directory().map(|directory| directory.join("context.toml"));
-        let default = own.into_iter().chain([SYSTEM_CONTEXT.into()]).find(|path| path.exists());
-        default.map_or_else(|| Ok(Self::default()), |path| Self::read(&path))
+        context_path(options).map_or_else(|| Ok(Self::default()), |path| Self::read(&path))
     }
+}
+
+/// The context file that the options name, or else the default one if it exists.
+pub(crate) fn context_path(options: &Options) -> Option<PathBuf> {
+    // An empty variable is an unset one.
+    options.context.clone().filter(|path| !path.as_os_str().is_empty()).or_else(|| {
+        let own = config_directory().map(|directory| directory.join("context.toml"));
+        own.into_iter().chain([SYSTEM_CONTEXT.into()]).find(|path| path.exists())
+    })
+}
+
+/// Whether the options name agents. An empty variable is an unset one.
+pub(crate) fn names_endpoints(options: &Options) -> bool {
+    options.endpoint.iter().any(|member| !member.trim().is_empty())
 }
 
 /// `$XDG_CONFIG_HOME/holdfast`, else `~/.config/holdfast`.
@@ -147,9 +156,7 @@ fn merge(options: &Options, context: ContextFile, now: Timestamp) -> Result<Conn
 
 /// Returns the agents' addresses from the options, or else those of the context.
 fn members(options: &Options, of_context: Vec<String>) -> Result<Vec<String>, Failure> {
-    // An empty variable is an unset one.
-    let is_given = options.endpoint.iter().any(|member| !member.trim().is_empty());
-    let given = if is_given { options.endpoint.clone() } else { of_context };
+    let given = if names_endpoints(options) { options.endpoint.clone() } else { of_context };
     let mut members: Vec<String> = Vec::new();
     for member in given.iter().map(|member| member.trim()).filter(|member| !member.is_empty()) {
         check_address(member)?;
@@ -208,7 +215,8 @@ fn mutual(tls: ContextTls, now: Timestamp) -> Result<Security, Failure> {
              --plaintext for an agent on loopback without TLS",
         ));
     };
-    let material = Following::begin(TlsFiles { cert, key, ca: vec![ca] }, now)
+    let store = Store::beside(&cert);
+    let material = Following::begin(TlsFiles { cert, key, ca: vec![ca] }, store, now)
         .map_err(|error| Failure::error(error.to_string()))?;
     Ok(Security::Mutual(material))
 }

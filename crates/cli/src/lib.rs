@@ -19,6 +19,7 @@ mod number;
 pub mod options;
 pub mod output;
 mod progress;
+mod refreshers;
 #[cfg(test)]
 #[path = "../../../tests/released/list.rs"]
 mod released;
@@ -117,11 +118,13 @@ impl Invocation {
             Some(every) => runtime.block_on(watch::repeat(every, self.options.output, once)),
             None => runtime.block_on(once()),
         };
-        outcome.unwrap_or_else(|failure| {
+        let exit = outcome.unwrap_or_else(|failure| {
             if !failure.is_quiet() {
                 output::note(&failure.to_string());
             }
             failure.exit()
-        })
+        });
+        refreshers::finish();
+        exit
     }
 }

@@ -12,6 +12,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Output, Page};
+use crate::refreshers::{self, Endpoints};
 
 /// What a command comes to.
 pub type Outcome = Result<Exit, Failure>;
@@ -56,13 +57,23 @@ impl Session {
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
+        self.connect(Endpoints::Exact)
+    }
+
+    /// The same for a program that must outlive the agents in `--endpoint`.
+    pub(crate) fn long_running_client(&self) -> Result<Client, Failure> {
+        self.connect(Endpoints::Seeds)
+    }
+
+    fn connect(&self, endpoints: Endpoints) -> Result<Client, Failure> {
         let request_id =
             self.options.request_id.unwrap_or_else(|| RequestId(uuid::Uuid::new_v4().as_u128()));
         let client = match &self.shared {
             Some(shared) => shared.apart().numbered(request_id),
             None => {
                 let connection = context::connection(&self.options, clock::now())?;
-                Client::new(connection, request_id, self.options.patience())?
+                let client = Client::new(connection, request_id, self.options.patience())?;
+                refreshers::attach(client, &self.options, endpoints)
             }
         };
         let client = if self.options.timeout.is_some() { client.limited() } else { client };

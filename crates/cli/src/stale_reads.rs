@@ -115,8 +115,8 @@ pub(crate) async fn with_quorum<T>(
 
 /// Tells whether any member answers within this time.
 async fn any_answers(client: &Client, limit: Duration) -> bool {
-    let members = client.connection().members.iter();
-    let looks = members.map(|member| look_within(client, member, limit));
+    let members = client.members();
+    let looks = members.iter().map(|member| look_within(client, member, limit));
     looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_ok()).await
 }
 
@@ -135,14 +135,15 @@ pub(crate) async fn seek_quorum(client: &Client) {
     if hears_quorum(client).await {
         return;
     }
-    if let Some(place) = best(&look_everywhere(client).await) {
-        client.prefer(&client.connection().members[place]);
+    let members = client.members();
+    if let Some(place) = best(&join_all(members.iter().map(|member| look(client, member))).await) {
+        client.prefer(&members[place]);
     }
 }
 
 /// Whether the member asked last is in contact with a quorum: what it does not know then does not exist.
 pub(crate) async fn hears_quorum(client: &Client) -> bool {
-    look(client, client.last_asked()).await.is_some_and(|seen| seen.quorum)
+    look(client, &client.last_asked()).await.is_some_and(|seen| seen.quorum)
 }
 
 /// Waits until the member asked last tells nothing new while another one would, and says so. Where no other one would, it
@@ -152,7 +153,7 @@ pub(crate) async fn fallen_behind(client: &Client) {
     loop {
         tokio::time::sleep(LOOK_EVERY).await;
         let member = client.last_asked();
-        let problem = match look(client, member).await {
+        let problem = match look(client, &member).await {
             Some(seen) if !is_cut_off(&seen) => {
                 is_told = false;
                 continue;
@@ -278,7 +279,7 @@ async fn no_quorum(client: &Client) {
 
 /// How each member of the context sees the cluster, in its order.
 async fn look_everywhere(client: &Client) -> Vec<Option<pb::GetClusterResponse>> {
-    let members = &client.connection().members;
+    let members = client.members();
     join_all(members.iter().map(|member| look(client, member))).await
 }
 
@@ -294,7 +295,7 @@ pub(crate) async fn look_again(client: &Client) -> Option<pb::GetClusterResponse
 
 async fn ask_again(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
     let limit = if client.was_answered() { client.timeout() } else { LOOK };
-    look_within(client, client.last_asked(), limit).await
+    look_within(client, &client.last_asked(), limit).await
 }
 
 async fn look_within(

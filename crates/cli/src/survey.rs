@@ -166,7 +166,7 @@ pub(crate) async fn cluster_of(
         cluster(channel).get_cluster(client.request(message)).await
     });
     let mut answer = asked.await?;
-    replace_wildcard(&mut answer.value, &client.connection().members);
+    replace_wildcard(&mut answer.value, &client.members());
     Ok(answer)
 }
 
@@ -188,7 +188,7 @@ pub(crate) async fn leader_view(client: &Client) -> Result<pb::GetClusterRespons
     let mut first = cluster_of(client, false).await?.value;
     if !first.quorum {
         // It may be cut off or left behind, and the others go on.
-        first = later(first, views(client, &client.connection().members).await);
+        first = later(first, views(client, &client.members()).await);
     }
     Ok(led(client, first).await)
 }
@@ -229,7 +229,8 @@ fn later(
 /// A client of the addressed members whose programs know this logic version: an older one would drop what is new in a
 /// request. Errors: none that answers does, or none answers.
 pub(crate) async fn knowing(client: &Client, version: u32) -> Result<Client, Failure> {
-    let asked = client.connection().members.iter().map(|address| async move {
+    let addresses = client.members();
+    let asked = addresses.iter().map(|address| async move {
         let answer = match client.only(address, PATIENCE) {
             Ok(member) => cluster_of(&member, false).await,
             Err(failure) => Err(failure),
@@ -273,7 +274,7 @@ pub(crate) async fn survey(client: &Client, with_state_hash: bool) -> Result<Sur
     }
     if cluster.members.is_empty() {
         // A group that stopped as it started knows none: whoever answers is one.
-        let seen = views(client, &client.connection().members).await;
+        let seen = views(client, &client.members()).await;
         cluster.members = seen.into_iter().filter_map(as_member).collect();
     }
     let asked =

@@ -2,53 +2,178 @@
 //!
 //! `guard`, `endpoint heartbeat` and `ui` outlast certificates and authorities. A thread of its own
 //! reads the files, so that no request waits for a disk. Files that cannot be used change nothing.
+//!
+//! A renewal replaces one file at a time, and each step leaves a usable set. The replacement of a
+//! read-only file goes to the [`Store`], and applies for as long as that file keeps its content.
 
+use std::fs::{self, File, TryLockError};
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
 
-use holdfast_types::Timestamp;
+use holdfast_types::{Timestamp, pem};
 use holdfast_wire::tls::{TlsError, TlsFiles, TlsMaterial};
+
+use crate::failure::Failure;
+use crate::store::{Store, document_name};
 
 /// Pause between two looks at the files.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Time in which `ca renew` replaces the second half of a pair.
 const OTHER_HALF: Duration = Duration::from_millis(200);
 
+/// A file that the cluster can update.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Part {
+    Certificate,
+    Authorities,
+}
+
 /// The newest usable certificate of some files.
 #[derive(Debug)]
-pub struct Following(Mutex<Arc<TlsMaterial>>);
+pub struct Following {
+    files: TlsFiles,
+    store: Store,
+    material: Mutex<Arc<TlsMaterial>>,
+    /// Held during a reload, so that a slow one cannot undo a later one.
+    reloading: Mutex<()>,
+}
 
 impl Following {
     /// Reads the files now, and again until the result is dropped. Errors: what is wrong with them now.
-    pub fn begin(files: TlsFiles, now: Timestamp) -> Result<Arc<Self>, TlsError> {
-        let first = TlsMaterial::load(&files, now).or_else(|error| match error {
+    pub fn begin(files: TlsFiles, store: Store, now: Timestamp) -> Result<Arc<Self>, TlsError> {
+        let first = load(&files, &store, now).or_else(|error| match error {
             TlsError::KeyMismatch { .. } => {
                 std::thread::park_timeout(OTHER_HALF);
-                TlsMaterial::load(&files, now)
+                load(&files, &store, now)
             }
             other => Err(other),
         })?;
-        let following = Arc::new(Self(Mutex::new(Arc::new(first))));
+        let material = Mutex::new(Arc::new(first));
+        let following = Arc::new(Self { files, store, material, reloading: Mutex::default() });
         let weak = Arc::downgrade(&following);
         // Without a thread the command goes on with what it has.
-        let _ = std::thread::Builder::new().spawn(move || follow(&weak, &files));
+        let _ = std::thread::Builder::new().spawn(move || follow(&weak));
         Ok(following)
     }
 
     /// What new connections are made with.
     pub fn material(&self) -> Arc<TlsMaterial> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.material.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Switches to changed files. Errors: they are unusable, and the former ones stay in use.
+    pub(crate) fn reload(&self) -> Result<(), TlsError> {
+        let _reloading = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
+        let new = load(&self.files, &self.store, crate::now())?;
+        if !new.is_same(&self.material()) {
+            *self.material.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+        }
+        Ok(())
+    }
+
+    /// Whether the CA file is that of the CA's own directory, where it records a rotation's step.
+    pub(crate) fn is_beside_ca_key(&self) -> bool {
+        let mut files = self.files.ca.iter().filter_map(|file| fs::canonicalize(file).ok());
+        files.any(|file| file.with_file_name("ca.key").exists())
+    }
+
+    /// Replaces one part of `before`. Errors: the result is unusable, or the files have changed since.
+    pub(crate) fn replace(
+        &self,
+        before: &TlsMaterial,
+        part: Part,
+        text: &str,
+    ) -> Result<(), Failure> {
+        let file = match (part, self.files.ca.as_slice()) {
+            (Part::Certificate, _) => &self.files.cert,
+            (Part::Authorities, [file]) => file,
+            (Part::Authorities, _) => return Err(Failure::error("the CAs are in several files")),
+        };
+        let unusable = |error: TlsError| Failure::error(error.to_string());
+        let _lock = lock_directory(file)?;
+        self.reload().map_err(unusable)?;
+        if !self.material().is_same(before) {
+            return Err(Failure::error("the certificate files have just changed"));
+        }
+        let mut texts = Texts::read(&self.files, &self.store);
+        match part {
+            Part::Certificate => texts.cert = text.to_owned(),
+            Part::Authorities => texts.ca = text.to_owned(),
+        }
+        texts.check(crate::now()).map_err(unusable)?;
+        let configured = read(file);
+        let name = replacement_name(&configured);
+        let is_protected = pem::holds_key(&configured) || !has_write_permission(file);
+        if is_protected || holdfast_host::replace_files(&[(file, text, 0o644)]).is_err() {
+            self.store.write(&name, text);
+        }
+        self.reload().map_err(unusable)
     }
 }
 
-fn follow(following: &Weak<Following>, files: &TlsFiles) {
+/// The contents of the files, or their replacements from the store.
+struct Texts {
+    cert: String,
+    key: String,
+    ca: String,
+}
+
+impl Texts {
+    fn read(files: &TlsFiles, store: &Store) -> Self {
+        let current = |file: &Path| {
+            let configured = read(file);
+            store.read(&replacement_name(&configured)).unwrap_or(configured)
+        };
+        let ca = files.ca.iter().map(|file| current(file) + "\n").collect();
+        Self { cert: current(&files.cert), key: read(&files.key), ca }
+    }
+
+    fn check(&self, now: Timestamp) -> Result<TlsMaterial, TlsError> {
+        TlsMaterial::from_pem(&self.cert, &self.key, &self.ca, now)
+    }
+}
+
+/// Loads the files with their replacements, or else without. Errors: what is wrong with the files.
+pub fn load(files: &TlsFiles, store: &Store, now: Timestamp) -> Result<TlsMaterial, TlsError> {
+    // A pipe can be read only once.
+    let are_regular = files.ca.iter().chain([&files.cert, &files.key]).all(|file| file.is_file());
+    if are_regular && let Ok(material) = Texts::read(files, store).check(now) {
+        return Ok(material);
+    }
+    TlsMaterial::load(files, now)
+}
+
+fn replacement_name(configured: &str) -> String {
+    document_name("renewed", configured)
+}
+
+/// Returns the text of a file; empty if it cannot be read, which [`TlsMaterial::load`] explains.
+fn read(file: &Path) -> String {
+    let bytes = fs::read(file).unwrap_or_default();
+    String::from_utf8_lossy(&bytes).trim_start_matches('\u{feff}').to_owned()
+}
+
+fn has_write_permission(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|metadata| !metadata.permissions().readonly())
+}
+
+/// Takes the lock that the `ca` commands use too, where the file system has locks.
+fn lock_directory(file: &Path) -> Result<Option<File>, Failure> {
+    let directory = fs::canonicalize(file).ok().and_then(|file| File::open(file.parent()?).ok());
+    match directory.as_ref().map(File::try_lock) {
+        Some(Err(TryLockError::WouldBlock)) => {
+            Err(Failure::error(format!("another process is changing {}", file.display())))
+        }
+        _ => Ok(directory),
+    }
+}
+
+fn follow(following: &Weak<Following>) {
     loop {
         std::thread::park_timeout(LOOK_EVERY);
         let Some(following) = following.upgrade() else { return };
-        if let Ok(new) = TlsMaterial::load(files, crate::now())
-            && !new.is_same(&following.material())
-        {
-            *following.0.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
-        }
+        // The refresher reports files that stay unusable.
+        let _ = following.reload();
     }
 }

@@ -10,14 +10,16 @@
 //! What [`Client::call`] does not do: wait and go round again. A quorum that is missing is told at once. [`Client::settle`]
 //! does, for changes: as long as it is not known whether one was made, and where the cluster has answered this command before.
 
+mod addresses;
 mod identity;
 mod member;
 mod target_group;
 mod waiting;
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, VecDeque};
 use std::error::Error as _;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -42,6 +44,7 @@ use self::target_group::GroupTarget;
 use crate::connection::{Connection, Security};
 use crate::exit::Exit;
 use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
+use crate::roster::SharedRoster;
 
 /// The least time that one member gets, however many are left.
 const LEAST_ATTEMPT: Duration = Duration::from_millis(500);
@@ -90,9 +93,13 @@ pub type AsOf = Arc<OnceLock<serde_json::Value>>;
 #[derive(Debug)]
 pub struct Client {
     connection: Connection,
-    members: Vec<Member>,
+    roster: Arc<SharedRoster>,
+    /// The connections, by address.
+    pool: Arc<Mutex<BTreeMap<String, Member>>>,
+    /// Whether it is the refresher's, which prints nothing and refreshes no login.
+    is_background: bool,
     /// The member that answered last; shared with the clients over the same connections, like the next.
-    preferred: Arc<AtomicUsize>,
+    preferred: Arc<Mutex<Option<String>>>,
     /// Whether any did.
     answered: Arc<AtomicBool>,
     /// How long the attempt under way may take, in milliseconds.
@@ -128,14 +135,16 @@ impl Client {
         request_id: RequestId,
         timeout: Duration,
     ) -> Result<Self, Failure> {
-        let members = connection.members.iter();
-        let members = members.map(|address| Member::new(address, &connection.security));
-        let members = members.collect::<Result<Vec<_>, Failure>>()?;
+        let connect =
+            |address: &String| Ok((address.clone(), Member::new(address, &connection.security)?));
+        let pool = connection.members.iter().map(connect).collect::<Result<_, Failure>>()?;
         let deadline = Mutex::new(Instant::now() + timeout);
         let attempt_ms = AtomicU64::new(millis(timeout));
         Ok(Self {
             connection,
-            members,
+            roster: Arc::default(),
+            pool: Arc::new(Mutex::new(pool)),
+            is_background: false,
             preferred: Arc::default(),
             answered: Arc::default(),
             attempt_ms,
@@ -192,7 +201,10 @@ impl Client {
 
     /// A client of those members alone for which `stays` holds, with time of its own.
     pub fn among(&self, stays: impl Fn(&str) -> bool) -> Result<Self, Failure> {
-        let client = Self::new(self.connection.retain(stays), self.request_id, self.timeout)?;
+        let client = Self::new(self.connection.retain(&stays), self.request_id, self.timeout)?;
+        let mut roster = self.roster.lock().clone();
+        roster.discovered.retain(|address| stays(address));
+        *client.roster.lock() = roster;
         let (as_of, aim, note) = (self.as_of.clone(), self.aim.clone(), self.note.clone());
         Ok(Self { is_limited: self.is_limited, as_of, aim, note, intent: self.intent, ..client })
     }
@@ -201,7 +213,9 @@ impl Client {
     pub fn apart(&self) -> Self {
         Self {
             connection: self.connection.clone(),
-            members: self.members.clone(),
+            roster: Arc::clone(&self.roster),
+            pool: Arc::clone(&self.pool),
+            is_background: self.is_background,
             preferred: Arc::clone(&self.preferred),
             answered: Arc::clone(&self.answered),
             attempt_ms: AtomicU64::new(millis(self.timeout)),
@@ -266,24 +280,6 @@ impl Client {
     /// How old the answers are, once one was not confirmed by a quorum.
     pub fn as_of(&self) -> &AsOf {
         &self.as_of
-    }
-
-    /// The member that answered last.
-    pub fn last_asked(&self) -> &str {
-        &self.members[self.preferred.load(Ordering::Relaxed)].address
-    }
-
-    /// Asks this member first from now on, if it is one of those addressed.
-    pub fn prefer(&self, address: &str) {
-        if let Some(place) = self.members.iter().position(|member| member.address == address) {
-            self.preferred.store(place, Ordering::Relaxed);
-        }
-    }
-
-    /// Begins with the next member from now on, where the one that answered last has failed since.
-    pub fn pass_over(&self) {
-        let next = self.preferred.load(Ordering::Relaxed) + 1;
-        self.preferred.store(next % self.members.len(), Ordering::Relaxed);
     }
 
     /// The connection it uses.
@@ -363,27 +359,36 @@ impl Client {
     /// done it before without an answer.
     async fn ask_in_turn<'a>(
         &self,
+        addresses: Vec<String>,
         what: &str,
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
         was_open: bool,
     ) -> Result<Answer<()>, Failure> {
         let mut passed = Passed::default();
-        let (count, first) = (self.members.len(), self.preferred.load(Ordering::Relaxed));
-        let (mut asked, mut begun) = (FuturesUnordered::new(), 0);
-        let may_begin = |begun: usize, under_way: usize| begun < count && under_way < AT_ONCE;
+        let mut untried = VecDeque::from(addresses);
+        let mut asked = FuturesUnordered::new();
         loop {
-            if may_begin(begun, asked.len()) {
-                asked.push(self.ask_one((first + begun) % count, count - begun, attempt));
-                begun += 1;
+            if self.remaining().is_zero() && !passed.tried.is_empty() {
+                untried.retain(|address| self.is_configured(address));
             }
-            let alone_for = if may_begin(begun, asked.len()) { HEAD_START } else { Duration::MAX };
+            if asked.len() < AT_ONCE
+                && let Some(address) = untried.pop_front()
+            {
+                let limit = self.attempt_limit(self.sharing_time(&address, &untried));
+                asked.push(self.ask_one(self.member(&address)?, limit, attempt));
+            }
+            let may_begin = !untried.is_empty() && asked.len() < AT_ONCE;
+            let alone_for = if may_begin { HEAD_START } else { Duration::MAX };
             let Ok(next) = tokio::time::timeout(alone_for, asked.next()).await else { continue };
-            let Some(Asked { place, limit, said, speaks_tls }) = next else {
+            let Some(Asked { address, limit, said, speaks_tls }) = next else {
                 return Err(self.unanswered(what, passed));
             };
             let status = match said {
                 Some(Ok(response)) => {
-                    self.preferred.store(place, Ordering::Relaxed);
+                    self.prefer(&address);
+                    if !self.is_background {
+                        self.roster.note_answer();
+                    }
                     self.answered.store(true, Ordering::Relaxed);
                     return Ok(Answer::of(response));
                 }
@@ -398,22 +403,21 @@ impl Client {
                 let failure = self.with_other_groups(failure);
                 return Err(failure.tried(passed.tried));
             }
-            passed.add(&self.members[place].address, status, limit, speaks_tls);
+            passed.add(&address, status, limit, speaks_tls);
         }
     }
 
-    /// Asks one member, which shares the time that is left with the others of these `left`.
+    /// Asks one member, for at most `limit`.
     async fn ask_one<'a>(
         &self,
-        place: usize,
-        left: usize,
+        member: Member,
+        limit: Duration,
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
     ) -> Asked {
-        let member = &self.members[place];
-        let limit = self.attempt_limit(left);
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
         let channel = member.channel(&self.connection.security);
         let asking = async {
+            self.check_cluster(&member).await?;
             self.check_group(channel.clone()).await?;
             attempt(channel).await
         };
@@ -428,7 +432,7 @@ impl Client {
             Some(Err(status)) => self.needs_tls(&member.address, Some(status)).await,
             None => self.needs_tls(&member.address, None).await,
         };
-        Asked { place, limit, said, speaks_tls }
+        Asked { address: member.address, limit, said, speaks_tls }
     }
 
     /// Whether a member gave no answer because it speaks TLS, and is asked in clear text.
@@ -525,7 +529,7 @@ type Attempt<'a> = LocalBoxFuture<'a, Result<Response<()>, Status>>;
 
 /// What came of asking one member.
 struct Asked {
-    place: usize,
+    address: String,
     /// How long it had.
     limit: Duration,
     /// Its answer; none where it was silent.

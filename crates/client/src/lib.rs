@@ -1,7 +1,7 @@
 //! The API client of the CLI, the guard and the Kubernetes controller.
 //!
 //! A [`Client`] sends each request to the right group, retries it at other agents, and returns a
-//! typed [`failure::Failure`].
+//! typed [`failure::Failure`]. A [`refresher::Refresher`] keeps its members and certificate current.
 
 pub mod certificate_reload;
 mod client;
@@ -10,6 +10,9 @@ pub mod exit;
 pub mod failure;
 mod group_hints;
 pub mod polling;
+pub mod refresher;
+mod roster;
+pub mod store;
 pub mod stubs;
 
 use std::io::{self, Write as _};

@@ -5,6 +5,7 @@ pub(crate) mod auto_join;
 pub(crate) mod leader_placement;
 pub(crate) mod leader_step_down;
 pub(crate) mod member_roles;
+pub(crate) mod members_file;
 pub(crate) mod quorum_margin;
 pub(crate) mod replica_check;
 mod replica_lag;

@@ -384,6 +384,7 @@ impl Supervisor<'_> {
             );
             tls.begin(&agent.tasks, &agent.group);
             crate::cluster::auto_join::begin(&agent.tasks, &agent.group);
+            crate::cluster::members_file::begin(&agent.tasks, &agent.group, config);
         }
         let facts = self.begin_work(&agent, tls.clone(), &sealer);
         let regional = Arc::new(facts.region().clone());

@@ -55,13 +55,14 @@ impl Client {
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
         was_open: bool,
     ) -> Result<Answer<()>, Failure> {
-        let Security::Bearer(bearer) = &self.connection.security else {
-            return self.ask_in_turn(what, attempt, was_open).await;
+        let bearer = match &self.connection.security {
+            Security::Bearer(bearer) if !self.is_background => bearer,
+            _ => return self.ask_all(what, attempt, was_open).await,
         };
         let (mut was_refused, mut pauses) = (false, 0);
         loop {
             self.refresh_login().await?;
-            let answer = self.ask_in_turn(what, attempt, was_open).await;
+            let answer = self.ask_all(what, attempt, was_open).await;
             bearer.has_waited().fetch_and(answer.is_err(), Relaxed);
             let certain = answer.as_ref().err().filter(|failure| !failure.is_open());
             match certain.and_then(Failure::reason) {

@@ -1,6 +1,7 @@
 //! The connection to one agent.
 
 use std::error::Error as _;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -25,13 +26,15 @@ type Line = (Channel, Option<Arc<TlsMaterial>>);
 pub struct Member {
     pub address: String,
     line: Arc<Mutex<Line>>,
+    /// Whether it has named the expected cluster.
+    pub(super) is_verified: Arc<AtomicBool>,
 }
 
 impl Member {
     /// Prepares a connection, which the first request opens. Errors: the address is not usable.
     pub fn new(address: &str, security: &Security) -> Result<Self, Failure> {
         let line = Arc::new(Mutex::new(connect(address, security)?));
-        Ok(Self { address: address.to_owned(), line })
+        Ok(Self { address: address.to_owned(), line, is_verified: Arc::default() })
     }
 
     /// Its connection, which is a new one after the certificate's files have changed.

@@ -3,8 +3,8 @@
 //! The agent finds the owner of an object, and names the region groups with every answer. So a
 //! cluster without any costs no further request, and an older agent ignores all of it.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU16, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
@@ -50,7 +50,7 @@ impl Client {
         client.connection.group = Some(name.to_owned());
         client.aim.told = Arc::default();
         // Each group has its own members that answer well.
-        client.preferred = Arc::new(AtomicUsize::new(self.preferred.load(Ordering::Relaxed)));
+        client.preferred = Arc::new(Mutex::new(Some(self.last_asked())));
         client.answered = Arc::new(AtomicBool::new(self.answered.load(Ordering::Relaxed)));
         client
     }
@@ -155,6 +155,9 @@ impl Client {
         let text = |header: &str| metadata.get(header).and_then(|value| value.to_str().ok());
         if let Some(leeway) = text(LEEWAY_METADATA).and_then(|text| text.parse().ok()) {
             self.aim.leeway_ms.fetch_max(leeway, Ordering::Relaxed);
+        }
+        if self.is_background {
+            return;
         }
         if let Some(groups) = text(GROUPS_METADATA) {
             let groups: Vec<String> = groups.split(',').map(str::to_owned).collect();

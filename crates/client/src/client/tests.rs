@@ -2,6 +2,7 @@ use super::*;
 use crate::stubs::status;
 use holdfast_wire::pb::v1 as pb;
 use pb::status_service_server::{StatusService, StatusServiceServer};
+use std::sync::atomic::AtomicUsize;
 use tokio::net::TcpListener;
 use tonic_types::ErrorDetails;
 
@@ -358,4 +359,32 @@ async fn a_timeout_of_the_transport_counts_as_silence() {
             "{problem}"
         );
     }
+}
+
+#[tokio::test]
+async fn silent_discovered_members_do_not_delay_the_retry_of_a_lease() {
+    let hanging = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let members = vec![serve(Unsure(AtomicUsize::new(2))).await];
+    let connection = Connection { members, security: Security::Plaintext, group: None };
+    let hour = Duration::from_secs(3600);
+    let mut client = Client::new(connection, RequestId(7), hour).expect("usable");
+    client.roster.lock().discovered = vec![hanging.local_addr().expect("bound").to_string()];
+    let discovered = client.roster.lock().discovered.clone().into();
+    assert_eq!(client.sharing_time(&client.last_asked(), &discovered), 1);
+    client.hurry(hour);
+    let message = pb::GetStatusRequest::default();
+    let asked = rpc!(client.call_harmless("renew"), status.get_status(message));
+    asked.await.expect("the configured agent is asked again meanwhile");
+}
+
+#[tokio::test]
+async fn a_discovered_address_gets_no_request_before_it_has_named_the_cluster() {
+    let members = vec![nobody().await];
+    let connection = Connection { members, security: Security::Plaintext, group: None };
+    let client = Client::new(connection, RequestId(7), Duration::from_secs(20)).expect("usable");
+    let stranger = serve(Fixed(Ok("stranger"))).await;
+    client.roster.lock().discovered = vec![stranger];
+    let message = pb::GetStatusRequest::default();
+    let failure = rpc!(client.call("ask"), status.get_status(message)).await.expect_err("nobody");
+    assert_eq!((failure.problems().count(), failure.is_open()), (2, false), "{failure}");
 }

@@ -225,7 +225,7 @@ async fn check_authority(
         let message = format!("{} presents no certificate issued by the CA in {dir}", node.name);
         return Err(Failure::error(message).next("specify the directory of its CA with --dir"));
     }
-    Ok(client.last_asked().to_owned())
+    Ok(client.last_asked())
 }
 
 /// Files the certificate, so that `ca renew` and `ca rotate` know it.

@@ -75,7 +75,7 @@ impl Args {
 
 /// Guards until it is told to stop, or the program ends. Errors: the cluster refused the first request, or the program failed.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let client = session.client()?;
+    let client = session.long_running_client()?;
     if SystemClock.uptime().is_none() {
         return Err(Failure::error("cannot guard: this system does not report its uptime"));
     }

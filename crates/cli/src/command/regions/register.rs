@@ -108,7 +108,7 @@ pub(super) fn fresh(client: &Client) -> Client {
 /// A client that spends no time on these agents, unless it knows no others.
 pub(super) fn without(client: &Client, members: &[&pb::Member]) -> Result<Client, Failure> {
     let stays = |address: &str| members.iter().all(|member| member.api_address != address);
-    let any_stays = client.connection().members.iter().any(|address| stays(address));
+    let any_stays = client.members().iter().any(|address| stays(address));
     client.among(|address| !any_stays || stays(address))
 }
 

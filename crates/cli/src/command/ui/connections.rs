@@ -25,8 +25,7 @@ impl Connections {
 
 impl Agents for Connections {
     fn channels(&self) -> Vec<Channel> {
-        let addresses = self.client.connection().members.iter();
-        addresses.filter_map(|address| self.member(address)).collect()
+        self.client.members().iter().filter_map(|address| self.member(address)).collect()
     }
 
     fn member(&self, address: &str) -> Option<Channel> {

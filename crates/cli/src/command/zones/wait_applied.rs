@@ -48,7 +48,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let mut agents =
         ask(&client, &pb::WaitAppliedRequest { all: false, ..message.clone() }).await?;
     check_group_is_clear(index, &named.other_groups())?;
-    let (mut is_whole, member) = (!all, client.last_asked().to_owned());
+    let (mut is_whole, member) = (!all, client.last_asked());
     while !is_whole || agents.iter().any(is_awaited) && Instant::now() < until {
         let begun = Instant::now();
         let wait = until.saturating_duration_since(begun).min(LONGEST_WAIT);

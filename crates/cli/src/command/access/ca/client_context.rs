@@ -11,6 +11,7 @@ use crate::context;
 use crate::durable;
 use crate::failure::Failure;
 use crate::options::Options;
+use crate::refreshers::{Endpoints, attach};
 use crate::survey::{PATIENCE, cluster_of};
 
 /// Returns the API addresses from `--endpoint`. Without it, if the current context is of this
@@ -28,7 +29,7 @@ pub(super) async fn known_endpoints(options: &Options, cluster: &str) -> Vec<Str
     let Some(connection) = current else { return Vec::new() };
     let mut endpoints = connection.members.clone();
     if let Ok(client) = Client::new(connection, RequestId(0), PATIENCE)
-        && let Ok(answer) = cluster_of(&client, false).await
+        && let Ok(answer) = cluster_of(&attach(client, options, Endpoints::Seeds), false).await
     {
         let members = answer.value.members.into_iter().map(|member| member.api_address);
         let others: Vec<String> = members.filter(|one| !endpoints.contains(one)).collect();

@@ -84,12 +84,12 @@ pub(crate) async fn quietly(
 
 /// Beats until stopped. Errors: the cluster refused a beat before it took any, or the endpoint is gone.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let mut client = session.client()?;
-    let members = client.connection().members.len();
+    let mut client = if args.once { session.client()? } else { session.long_running_client()? };
     let (mut was_accepted, mut passed) = (false, 0);
     let mut refusals = Refusals::default();
     loop {
         client.renew();
+        let members = client.members().len();
         let end = match open(&client, args).await {
             Ok(mut beats) => {
                 let end = beats.go_on(args, &mut client, session).await?;
@@ -116,7 +116,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             End::Broken(problem) => problem,
         };
         passed += 1;
-        let member = client.last_asked().to_owned();
+        let member = client.last_asked();
         client.pass_over();
         if passed < members {
             note(&format!("! {member}: {problem}; sending heartbeats to the next member"));

@@ -44,7 +44,7 @@ async fn look(client: &Client, address: &str) -> Result<pb::GetClusterResponse, 
 impl Agents {
     /// Finds the agents. Errors: none of the addressed ones answers.
     pub(super) async fn find(client: &Client) -> Result<Self, Failure> {
-        let mut addresses = client.connection().members.clone();
+        let mut addresses = client.members();
         let mut seen = join_all(addresses.iter().map(|address| look(client, address))).await;
         let listed = seen.iter().flatten().flat_map(|one| one.members.iter().take(MAX_MEMBERS));
         let listed: Vec<pb::Member> = listed.cloned().collect();

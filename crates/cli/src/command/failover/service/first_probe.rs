@@ -56,7 +56,7 @@ async fn probe(
 ) -> Result<(String, Sample), Failure> {
     let mut client = client.apart();
     // The client divides its time among the agents, and each share must outlast a probe.
-    let agents = u32::try_from(client.connection().members.len()).unwrap_or(1);
+    let agents = u32::try_from(client.members().len()).unwrap_or(1);
     client.allow(LIMIT * agents);
     loop {
         let message = pb::RunCheckRequest {

@@ -1,0 +1,263 @@
+//! Learns the members from the agents, and remembers them.
+//!
+//! A member is used only once this client has reached it. So a client that can reach nothing but a
+//! load balancer never waits for the addresses behind it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use holdfast_types::Timestamp;
+use holdfast_wire::pb::v1::GetClusterResponse as Report;
+use serde::{Deserialize, Serialize};
+use tonic::Status;
+
+use super::{Round, Settings};
+use crate::connection::{Connection, MAX_MEMBERS};
+use crate::failure::Failure;
+use crate::roster::{Roster, SharedRoster};
+use crate::store::{Store, document_name};
+use crate::{Client, Member};
+
+/// How long an address may take to show that it leads to a member.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long short commands rely on the last probes while the membership stays the same.
+const PROBES_LAST: Duration = Duration::from_secs(600);
+
+/// The stored result of discovery.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Known {
+    roster: Roster,
+    /// The addresses of all members, reachable or not.
+    listed: Vec<String>,
+    /// The generation and log index at which that list was first seen.
+    position: (u64, u64),
+    /// Fingerprints of the CAs that were trusted then.
+    authorities: Vec<String>,
+    probed_at_ms: u64,
+}
+
+impl Known {
+    fn is_from_member(&self, report: &Report) -> bool {
+        let cluster = &self.roster.cluster;
+        let is_ours = cluster.is_empty() || *cluster == report.cluster;
+        is_ours && !report.dismissed && !report.members.is_empty()
+    }
+
+    /// Whether a report may replace what is known.
+    fn is_current(&self, report: &Report) -> bool {
+        self.is_from_member(report) && report.quorum && position(report) >= self.position
+    }
+
+    /// The addresses whose status a list of members leaves open: new ones, and unlisted ones.
+    fn in_doubt(&self, configured: &[String], listed: &[String]) -> Vec<String> {
+        let used = self.roster.addresses(configured);
+        let new = listed.iter().filter(|one| !used.contains(one));
+        new.chain(used.iter().filter(|one| !listed.contains(one))).cloned().collect()
+    }
+
+    /// Adopts a current report, given the responses of the addresses in doubt.
+    ///
+    /// Returns `false` if a member that it omits still has a quorum: the report is then from a second
+    /// cluster of the same name.
+    fn adopt(
+        &mut self,
+        configured: &[String],
+        report: &Report,
+        probes: &BTreeMap<String, Report>,
+    ) -> bool {
+        let listed = addresses(report);
+        let is_disputed = probes.iter().any(|(address, other)| {
+            let is_omitted = !listed.contains(address) && addresses(other).contains(address);
+            is_omitted && self.is_current(other) && other.generation >= report.generation
+        });
+        if is_disputed {
+            return false;
+        }
+        self.roster.cluster.clone_from(&report.cluster);
+        let responds = |one: &String| probes.get(one).is_some_and(|it| self.is_from_member(it));
+        let discovered = listed
+            .iter()
+            .filter(|one| !configured.contains(one))
+            .filter(|one| self.roster.discovered.contains(one) || responds(one))
+            .cloned()
+            .collect();
+        let demoted = configured
+            .iter()
+            .filter(|one| !listed.contains(one) && !responds(one))
+            .cloned()
+            .collect();
+        self.roster.discovered = discovered;
+        self.roster.demoted = demoted;
+        if self.listed != listed || self.position.0 != report.generation {
+            self.listed = listed;
+            self.position = position(report);
+        }
+        true
+    }
+}
+
+fn position(report: &Report) -> (u64, u64) {
+    (report.generation, report.applied_index)
+}
+
+/// The members' addresses, voters first.
+fn addresses(report: &Report) -> Vec<String> {
+    let mut members = Vec::from_iter(&report.members);
+    members.sort_by_key(|member| (!member.voter, member.id));
+    members.iter().take(MAX_MEMBERS).map(|member| member.api_address.clone()).collect()
+}
+
+fn fingerprints(connection: &Connection) -> Vec<String> {
+    connection.security.authorities().iter().map(|one| one.fingerprint.to_string()).collect()
+}
+
+/// Follows the membership for one configuration.
+pub(super) struct Discovery {
+    known: Known,
+    roster: Arc<SharedRoster>,
+    store: Store,
+    name: String,
+}
+
+impl Discovery {
+    /// Puts the remembered members into the roster. A damaged document counts as none.
+    pub(super) fn load(
+        connection: &Connection,
+        settings: &Settings,
+        roster: Arc<SharedRoster>,
+    ) -> Self {
+        let material = connection.security.material();
+        let cluster = material.and_then(|it| it.identity().cluster.clone()).unwrap_or_default();
+        let name = document_name("members", &format!("{cluster} {}", connection.members.join(",")));
+        let stored = settings.store.read(&name).and_then(|text| serde_json::from_str(&text).ok());
+        let mut known: Known = stored.unwrap_or_default();
+        if !fingerprints(connection).iter().any(|one| known.authorities.contains(one)) {
+            // With another CA, the cluster may have been created again, with a new log.
+            known.position = (0, 0);
+        }
+        if !cluster.is_empty() {
+            known.roster.cluster = cluster;
+            known.roster.discovered.retain(|one| !settings.local_members.contains(one));
+            known
+                .roster
+                .discovered
+                .extend(settings.local_members.iter().take(MAX_MEMBERS).cloned());
+        }
+        known
+            .roster
+            .discovered
+            .retain(|one| !connection.members.contains(one) && connection.only(one).is_ok());
+        roster.lock().clone_from(&known.roster);
+        Self { known, roster, store: settings.store.clone(), name }
+    }
+
+    /// Errors: no agent has a current list of members.
+    pub(super) async fn refresh(&mut self, round: &Round) -> Result<(), Failure> {
+        let client = round.client.apart();
+        let asked = client.call_harmless("list the members", async |channel| {
+            let response = client.describe(channel).await?;
+            match self.known.is_current(response.get_ref()) {
+                true => Ok(response),
+                false => Err(Status::unavailable("its list of members is not current")),
+            }
+        });
+        let report = asked.await?.value;
+        let configured = &client.connection().members;
+        let listed = addresses(&report);
+        let in_doubt = self.known.in_doubt(configured, &listed);
+        let now = crate::now();
+        let is_recent = now < Timestamp(self.known.probed_at_ms) + PROBES_LAST;
+        if round.is_first && listed == self.known.listed && (is_recent || in_doubt.is_empty()) {
+            return Ok(());
+        }
+        round.found_change();
+        let probes = join_all(in_doubt.into_iter().map(|address| probe(&client, address))).await;
+        let before = self.known.clone();
+        if !self.known.adopt(configured, &report, &probes.into_iter().flatten().collect()) {
+            client.pass_over();
+            return Ok(());
+        }
+        self.roster.lock().clone_from(&self.known.roster);
+        self.known.authorities = fingerprints(client.connection());
+        if round.is_first || self.known != before || self.store.read(&self.name).is_none() {
+            self.known.probed_at_ms = now.0;
+            let text = serde_json::to_string(&self.known).expect("it has only strings and numbers");
+            self.store.write(&self.name, &text);
+        }
+        Ok(())
+    }
+}
+
+async fn probe(client: &Client, address: String) -> Option<(String, Report)> {
+    let security = client.connection().only(&address).ok()?.security;
+    let channel = Member::new(&address, &security).ok()?.channel(&security);
+    let response = tokio::time::timeout(client.within(PROBE_TIMEOUT), client.describe(channel));
+    Some((address, response.await.ok()?.ok()?.into_inner()))
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::pb::v1 as pb;
+
+    use super::*;
+
+    fn words(text: &str) -> Vec<String> {
+        text.split_whitespace().map(str::to_owned).collect()
+    }
+
+    fn report(applied_index: u64, members: &str) -> Report {
+        let member = |api_address| pb::Member { api_address, ..pb::Member::default() };
+        let members = words(members).into_iter().map(member).collect();
+        Report { cluster: "c".into(), quorum: true, applied_index, members, ..Report::default() }
+    }
+
+    /// Adopts a report while these addresses are reachable, and returns the addresses in use.
+    fn learn(known: &mut Known, configured: &str, report: &Report, reachable: &str) -> String {
+        let configured = words(configured);
+        let mut asked = known.in_doubt(&configured, &addresses(report));
+        asked.retain(|one| words(reachable).contains(one));
+        let probes = asked.into_iter().map(|one| (one, report.clone())).collect();
+        assert!(known.is_current(report) && known.adopt(&configured, report, &probes));
+        known.roster.addresses(&configured).join(" ")
+    }
+
+    #[test]
+    fn replaced_members_are_followed_and_configured_ones_stay_last() {
+        let known = &mut Known::default();
+        assert_eq!(learn(known, "a", &report(1, "a b c"), "a b c"), "a b c");
+        assert_eq!(learn(known, "a", &report(2, "a b c"), "a b"), "a b c", "c is only down");
+        assert_eq!(learn(known, "a", &report(3, "c d e"), "c d"), "c d a");
+        assert_eq!(learn(known, "a", &report(4, "c d e"), "c d e"), "c d e a");
+    }
+
+    #[test]
+    fn a_load_balancer_is_never_lost_and_hidden_members_are_not_used() {
+        let known = &mut Known::default();
+        for (reachable, used) in [("lb", "lb"), ("lb a", "lb a"), ("a", "a lb"), ("lb", "lb a")] {
+            assert_eq!(learn(known, "lb", &report(1, "a b"), reachable), used);
+        }
+    }
+
+    #[test]
+    fn the_members_of_another_cluster_are_not_adopted() {
+        let known = &mut Known::default();
+        let ours = report(50, "a b c");
+        learn(known, "a", &ours, "a b c");
+        for other in [
+            Report { cluster: "staging".into(), ..report(99, "x") },
+            Report { quorum: false, ..report(99, "a") },
+            Report { dismissed: true, ..report(99, "a") },
+            report(99, ""),
+            report(3, "a"),
+        ] {
+            assert!(!known.is_current(&other), "{other:?}");
+        }
+        let probes = BTreeMap::from([("b".to_owned(), ours)]);
+        assert!(!known.adopt(&words("a"), &report(99, "a x"), &probes), "b still has a quorum");
+        assert_eq!(known.roster.discovered, ["b", "c"]);
+        let restored = Report { generation: 1, ..report(3, "a x") };
+        assert_eq!(learn(known, "a", &restored, "a x"), "a x");
+    }
+}

@@ -1,0 +1,218 @@
+//! Renews the client's certificate, and follows a rotation of the CA.
+//!
+//! A client trusts the new CA once an agent does, renews once an agent presents a certificate from
+//! it, and drops the old CA after an agent has. An agent that lags behind undoes none of this.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
+use tokio::time::Instant;
+use tonic::Status;
+
+use super::{INTERVAL, Round};
+use crate::certificate_reload::{Following, Part};
+use crate::failure::Failure;
+use crate::stubs::credentials;
+use crate::{Client, passes_over, rpc};
+
+/// The pause after a failed renewal doubles up to this.
+const MAX_PAUSE: Duration = Duration::from_secs(60);
+
+/// Keeps one set of certificate files current.
+pub(super) struct Renewal {
+    files: Arc<Following>,
+    report: fn(&str),
+    /// The serial and the problem that were reported last.
+    serial: String,
+    problem: String,
+    pause: Duration,
+    failed_at: Option<Instant>,
+}
+
+impl Renewal {
+    pub(super) fn new(files: Arc<Following>, report: fn(&str)) -> Self {
+        let serial = files.material().certificate().serial.clone();
+        Self {
+            files,
+            report,
+            serial,
+            problem: String::new(),
+            pause: Duration::ZERO,
+            failed_at: None,
+        }
+    }
+
+    /// Takes the steps that are due, and reports each new certificate and problem once.
+    pub(super) async fn refresh(&mut self, round: &Round) {
+        if round.is_first && !self.files.material().certificate().is_renewable_by_client() {
+            return;
+        }
+        let outcome = self.update(round).await;
+        let material = self.files.material();
+        let expires = material.expires();
+        if self.serial != material.certificate().serial {
+            self.serial.clone_from(&material.certificate().serial);
+            self.problem.clear();
+            self.pause = Duration::ZERO;
+            (self.report)(&format!("loaded a new certificate, valid until {expires}"));
+        }
+        if let Err(failure) = outcome
+            && !round.is_first
+            && failure.message() != self.problem
+        {
+            failure.message().clone_into(&mut self.problem);
+            (self.report)(&format!(
+                "warning: keeping the certificate that expires at {expires}: {}",
+                self.problem
+            ));
+        }
+    }
+
+    async fn update(&mut self, round: &Round) -> Result<(), Failure> {
+        if !round.is_first {
+            self.files.reload().map_err(|error| Failure::error(error.to_string()))?;
+        }
+        let agents_signer = self.update_authorities(round).await?;
+        let material = self.files.material();
+        let bundle = material.authorities();
+        let is_superseded =
+            agents_signer.is_some_and(|newer| material.signer().precedes(&newer, bundle));
+        let is_due = is_superseded || material.certificate().renewal_starts() <= crate::now();
+        let is_paused = self.failed_at.is_some_and(|at| at.elapsed() < self.pause);
+        if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
+            return Ok(());
+        }
+        round.found_change();
+        let renewed = request_certificate(&round.client.apart(), &material).await;
+        let stored = renewed.and_then(|pem| self.files.replace(&material, Part::Certificate, &pem));
+        if stored.is_err() {
+            self.failed_at = Some(Instant::now());
+            self.pause = (self.pause * 2).clamp(INTERVAL, MAX_PAUSE);
+        }
+        stored
+    }
+
+    /// Follows an agent's CAs, and returns the one that signed its certificate.
+    async fn update_authorities(&self, round: &Round) -> Result<Option<CertificateFacts>, Failure> {
+        let client = round.client.apart();
+        let material = self.files.material();
+        let message = request(&material, true);
+        let asked =
+            rpc!(client.call_harmless("list the CAs"), credentials.renew_certificate(message));
+        // Older agents refuse this, and the program itself reports an outage.
+        let Ok(response) = asked.await else { return Ok(None) };
+        let offered = CertificateFacts::all_in(response.authorities.as_bytes(), "the response");
+        let offered = offered.unwrap_or_default();
+        let bundle = next_bundle(&material, &offered);
+        if bundle != material.authorities() && !self.files.is_beside_ca_key() {
+            round.found_change();
+            let pem: String = bundle.iter().map(CertificateFacts::pem).collect();
+            self.files.replace(&material, Part::Authorities, &pem)?;
+        }
+        Ok(offered.into_iter().find(|one| one.fingerprint.to_string() == response.signer))
+    }
+}
+
+fn request(material: &TlsMaterial, authorities_only: bool) -> pb::RenewCertificateRequest {
+    let trusted = material.authorities().iter().map(|one| one.fingerprint.to_string()).collect();
+    pb::RenewCertificateRequest { authorities_only, trusted }
+}
+
+/// Returns the CAs to trust, given those of an agent. Only the cluster's own are added or removed.
+fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<CertificateFacts> {
+    let trusted = material.authorities();
+    let signer = material.signer();
+    let cluster = material.identity().cluster.as_deref().unwrap_or_default();
+    if !offered.contains(signer) || !signer.is_authority_of(cluster) {
+        return trusted.to_vec();
+    }
+    let is_retired = |one: &CertificateFacts| {
+        one.is_authority_of(cluster) && !offered.contains(one) && one.precedes(signer, trusted)
+    };
+    let is_new = |one: &&CertificateFacts| {
+        one.is_authority_of(cluster) && !trusted.contains(one) && signer.precedes(one, offered)
+    };
+    let kept = trusted.iter().filter(|one| !is_retired(one));
+    kept.chain(offered.iter().filter(is_new)).cloned().collect()
+}
+
+/// Asks every agent if need be, since only some hold the key of the right CA.
+async fn request_certificate(client: &Client, material: &TlsMaterial) -> Result<String, Failure> {
+    let asked = client.call_harmless("renew it", async |channel| {
+        let request = client.request(request(material, false));
+        match credentials(channel).renew_certificate(request).await {
+            Ok(response) if is_successor(material, &response.get_ref().certificate) => Ok(response),
+            Ok(_) => Err(Status::unavailable("the new certificate does not extend this one")),
+            Err(status) if passes_over(&status) => Err(status),
+            Err(status) => Err(Status::unavailable(status.message())),
+        }
+    });
+    Ok(asked.await?.value.certificate)
+}
+
+/// Whether a certificate is for the same holder and key, and lasts longer or is from a newer CA.
+fn is_successor(material: &TlsMaterial, pem: &str) -> bool {
+    let chain = CertificateFacts::all_in(pem.as_bytes(), "the response").unwrap_or_default();
+    let Some(new) = chain.first() else { return false };
+    let old = material.certificate();
+    let bundle = material.authorities();
+    let is_better = bundle.iter().filter(|one| new.is_signed_by(one)).any(|signer| {
+        material.signer().precedes(signer, bundle)
+            || signer == material.signer() && new.ends > old.ends
+    });
+    is_better && new.identity == old.identity && new.public_key == old.public_key
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::ca::{Authority, CertificateRole, Subject};
+
+    use super::*;
+    use crate::now;
+
+    fn subject(name: &str) -> Subject {
+        let role = CertificateRole::Workload;
+        Subject { role, name: name.into(), groups: vec![], dns_names: vec![], addresses: vec![] }
+    }
+
+    fn material(signer: &Authority, trusted: &[&Authority]) -> TlsMaterial {
+        let issued = signer.issue(&subject("db"), now(), 10).unwrap();
+        let bundle: String = trusted.iter().map(|one| one.cert_pem()).collect();
+        TlsMaterial::from_pem(&issued.cert_pem, &issued.key_pem, &bundle, now()).unwrap()
+    }
+
+    #[test]
+    fn a_rotation_goes_only_forward_and_leaves_other_cas_alone() {
+        let old = &Authority::create("c", now(), 100).unwrap();
+        let new = &old.successor(now(), 100).unwrap();
+        let other = &Authority::create("other", now(), 100).unwrap();
+        let facts = |all: Vec<&Authority>| Vec::from_iter(all.iter().map(|it| it.facts().unwrap()));
+        for (case, own, offered, expected) in [
+            ("begin", material(old, &[old]), vec![old, new, other], vec![old, new]),
+            ("an agent before begin", material(old, &[old, new]), vec![old], vec![old, new]),
+            ("drop", material(new, &[other, old, new]), vec![new], vec![other, new]),
+            ("an agent before drop", material(new, &[new]), vec![old, new], vec![new]),
+            ("an empty response", material(new, &[old, new]), vec![], vec![old, new]),
+        ] {
+            assert!(next_bundle(&own, &facts(offered)) == facts(expected), "{case}");
+        }
+    }
+
+    #[test]
+    fn only_a_better_certificate_for_the_same_holder_is_accepted() {
+        let old = &Authority::create("c", now(), 100).unwrap();
+        let new = &old.successor(now(), 100).unwrap();
+        let own = material(new, &[old, new]);
+        for (signer, name, days, expected) in [
+            (new, "db", 20, true),
+            (new, "db", 5, false),
+            (new, "web", 20, false),
+            (old, "db", 20, false),
+        ] {
+            let pem = signer.certify(&subject(name), &own.certificate().public_key, now(), days);
+            assert_eq!(is_successor(&own, &pem.unwrap()), expected, "{name}, {days} days");
+        }
+    }
+}
