@@ -11,6 +11,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use holdfast_client::store::Store;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;
@@ -20,6 +21,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::options::Options;
 use crate::readiness::{ELECTION, Readiness};
+use crate::saved_state::SavedState;
 use crate::watcher::{FIRST_PAUSE, PATIENCE};
 
 /// The annotation with the holder's incarnation number.
@@ -34,6 +36,7 @@ pub(crate) struct Election {
     api: Api<Lease>,
     name: String,
     identity: String,
+    state: SavedState,
 }
 
 /// What this process remembers of the Lease.
@@ -52,6 +55,20 @@ impl Election {
             api: Api::namespaced(client.clone(), namespace),
             name: format!("holdfast-controller-{}", options.cluster),
             identity: uuid::Uuid::new_v4().to_string(),
+            state: SavedState::new(&options.key),
+        }
+    }
+
+    /// Waits until the Lease can be read, and returns what earlier controllers saved in it.
+    pub(crate) async fn restore(&self, readiness: &Readiness) -> Store {
+        loop {
+            let error = match timeout(PATIENCE, self.api.get_opt(&self.name)).await {
+                Ok(Ok(lease)) => return self.state.restore(&lease.unwrap_or_default()),
+                Ok(Err(error)) => error.to_string(),
+                Err(_) => "no response".to_owned(),
+            };
+            readiness.set(ELECTION, Some(format!("cannot update Lease {}: {error}", self.name)));
+            sleep(FIRST_PAUSE).await;
         }
     }
 
@@ -84,6 +101,7 @@ impl Election {
         let Some(mut lease) = own.bid(&self.identity, stored) else { return Ok(false) };
         lease.metadata.name = Some(self.name.clone());
         lease.spec.get_or_insert_default().renew_time = Some(MicroTime(Timestamp::now()));
+        self.state.save(&mut lease);
         // Either request fails if another process has written since the read.
         let params = PostParams::default();
         match lease.metadata.resource_version {

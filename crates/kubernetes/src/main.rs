@@ -23,6 +23,7 @@ mod readiness;
 mod registrar;
 mod report;
 mod reporter;
+mod saved_state;
 mod watcher;
 
 use std::io::stderr;
@@ -65,7 +66,7 @@ async fn main() -> ExitCode {
 
 /// Runs until a signal ends it. The endpoints stay registered, so that a restart moves no traffic.
 async fn run(options: &Options) -> Result<()> {
-    let agents = Agents::new(options)?;
+    Agents::check_files(options)?;
     let client = api_server().await.context(
         "cannot configure the Kubernetes client; run in a pod with a service account, or set KUBECONFIG",
     )?;
@@ -78,8 +79,13 @@ async fn run(options: &Options) -> Result<()> {
     let registrar = async {
         let lease = format!("{}-{}", options.cluster, watcher::cluster_id(&client).await);
         tracing::info!(lease, "starting");
-        let mut registrar = Registrar::new(options, lease, agents);
-        let (election, mut candidate) = (Election::new(&client, options), Candidate::default());
+        let election = Election::new(&client, options);
+        let agents = match Agents::new(options, election.restore(&readiness).await) {
+            Ok(agents) => agents,
+            Err(error) => return error,
+        };
+        let mut registrar = Registrar::new(options, lease, &agents);
+        let mut candidate = Candidate::default();
         loop {
             election.until(true, &mut candidate, &readiness).await;
             tokio::select! {
@@ -90,7 +96,7 @@ async fn run(options: &Options) -> Result<()> {
     };
     tokio::select! {
         () = watcher::ping(&client, &readiness) => {}
-        () = registrar => {}
+        error = registrar => return Err(error),
         () = reporter::run(&client, reports.subscribe()) => {}
         served = readiness.serve(listener) => served.context("the health endpoint failed")?,
         _ = terminate.recv() => {}

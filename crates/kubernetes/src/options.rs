@@ -22,7 +22,7 @@ pub(crate) struct Options {
     pub(crate) cluster: PoolName,
     /// API address of a Holdfast agent; repeatable.
     #[arg(long = "endpoint", value_name = "HOST:PORT", required = true, value_parser = agent)]
-    pub(crate) agents: Vec<Endpoint>,
+    pub(crate) agents: Vec<String>,
     /// Certificate of Holdfast's CA.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: PathBuf,
@@ -55,10 +55,13 @@ fn cluster(text: &str) -> Result<PoolName, String> {
     PoolName::new(text).map_err(|error| error.to_string())
 }
 
-fn agent(text: &str) -> Result<Endpoint, &'static str> {
+fn agent(text: &str) -> Result<String, &'static str> {
     let endpoint = Endpoint::from_shared(format!("https://{text}")).ok();
     let is_plain = |it: &Endpoint| it.uri().port().is_some() && it.uri().path() == "/";
-    endpoint.filter(is_plain).ok_or("expected HOST:PORT, such as 192.0.2.1:7444")
+    endpoint
+        .filter(is_plain)
+        .map(|_| text.to_owned())
+        .ok_or("expected HOST:PORT, such as 192.0.2.1:7444")
 }
 
 fn lease(text: &str) -> Result<Duration, String> {

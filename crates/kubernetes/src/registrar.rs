@@ -46,7 +46,7 @@ struct Refusal {
 pub(crate) struct Registrar<'a> {
     options: &'a Options,
     lease: String,
-    agents: Agents,
+    agents: &'a Agents,
     refusals: Vec<Refusal>,
     /// The region groups, as the global group last named them.
     regions: Vec<String>,
@@ -56,7 +56,7 @@ pub(crate) struct Registrar<'a> {
 }
 
 impl<'a> Registrar<'a> {
-    pub(crate) fn new(options: &'a Options, lease: String, agents: Agents) -> Self {
+    pub(crate) fn new(options: &'a Options, lease: String, agents: &'a Agents) -> Self {
         let (refusals, regions, occupied) = (Vec::new(), Vec::new(), BTreeSet::new());
         Self { options, lease, agents, refusals, regions, occupied, fence: Fence::default() }
     }
@@ -69,14 +69,14 @@ impl<'a> Registrar<'a> {
         readiness: &Readiness,
     ) {
         loop {
-            self.agents.reload();
             self.refusals.retain(|refusal| refusal.until > Instant::now());
             let inventory = changes.borrow_and_update().clone();
-            let (agents, lease, regions) =
-                (self.agents.clone(), self.lease.clone(), self.regions.clone());
+            let agents = self.agents;
+            let lease = self.lease.clone();
+            let regions = self.regions.clone();
             let groups = regions.iter().map(|it| Group::Named(it)).chain([Group::Global]);
             let interval = self.options.lease / 6;
-            let renewals = groups.map(|group| keep_alive(agents.clone(), group, &lease, interval));
+            let renewals = groups.map(|group| keep_alive(agents, group, &lease, interval));
             // A group that hangs delays the pass, but must not let the lease expire in the others.
             tokio::select! {
                 () = self.pass(&inventory, reports, readiness) => {}
@@ -317,7 +317,7 @@ impl<'a> Registrar<'a> {
 }
 
 /// Renews the lease in one group after every `interval`. The pass reports the failures.
-async fn keep_alive(mut agents: Agents, group: Group<'_>, lease: &str, interval: Duration) {
+async fn keep_alive(agents: &Agents, group: Group<'_>, lease: &str, interval: Duration) {
     let send = async |channel, request| Registry::new(channel).renew_lease(request).await;
     loop {
         sleep(interval).await;
