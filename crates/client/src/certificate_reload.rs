@@ -177,3 +177,53 @@ fn follow(following: &Weak<Following>) {
         let _ = following.reload();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_wire::ca::{Authority, CertificateRole, Subject};
+
+    use super::*;
+
+    #[test]
+    fn the_renewal_of_a_read_only_file_outlives_it_until_the_file_is_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let now = crate::now();
+        let authority = Authority::create("c", now, 100).unwrap();
+        let role = CertificateRole::Workload;
+        let subject = Subject {
+            role,
+            name: "db".into(),
+            groups: vec![],
+            dns_names: vec![],
+            addresses: vec![],
+        };
+        let first = authority.issue(&subject, now, 1).unwrap();
+        let put = |name: &str, text: &str| {
+            let path = dir.path().join(name);
+            holdfast_host::replace_files(&[(&path, text, 0o400)]).unwrap();
+            path
+        };
+        let files = TlsFiles {
+            cert: put("db.pem", &first.cert_pem),
+            key: put("db.key", &first.key_pem),
+            ca: vec![put("ca.pem", authority.cert_pem())],
+        };
+        let store = Store::default();
+        let following = Following::begin(files.clone(), store.clone(), now).unwrap();
+        let before = following.material();
+        let certify = |days| {
+            authority.certify(&subject, &before.certificate().public_key, now, days).unwrap()
+        };
+        following.replace(&before, Part::Certificate, "damaged").expect_err("it is unusable");
+        let renewed = certify(30);
+        following.replace(&before, Part::Certificate, &renewed).unwrap();
+        following.replace(&before, Part::Certificate, &certify(2)).expect_err("it is outdated");
+        assert_eq!(read(&files.cert), first.cert_pem);
+
+        let later = first.expires + Duration::from_secs(60);
+        assert_eq!(load(&files, &store, later).unwrap().certificate().pem(), renewed);
+        let by_hand = certify(10);
+        put("db.pem", &by_hand);
+        assert_eq!(load(&files, &store, later).unwrap().certificate().pem(), by_hand);
+    }
+}

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use crate::sandbox::{Agent, Sandbox};
+use crate::sandbox::{Agent, Sandbox, free};
 
-/// Looks at a condition, with pauses between them.
-const LOOKS: u32 = 3000;
+/// The longest wait for a condition, and the pause between two looks.
+const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(10);
 
 const SERVICE: &str = r#"
@@ -68,7 +68,11 @@ struct Stage {
 
 impl Stage {
     fn new(name: &str, lease: &str) -> Self {
-        let (sandbox, service) = (Sandbox::prepared(), format!("{name}{}", std::process::id()));
+        Self::in_sandbox(Sandbox::prepared(), name, lease)
+    }
+
+    fn in_sandbox(sandbox: Sandbox, name: &str, lease: &str) -> Self {
+        let service = format!("{name}{}", std::process::id());
         let agent = Some(sandbox.start());
         let manifest = SERVICE.replace("NAME", &service).replace("LEASE", lease);
         for (file, text) in [("job.yaml", manifest.as_str()), ("program.sh", PROGRAM)] {
@@ -105,8 +109,9 @@ impl Stage {
     }
 }
 
-fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let found = (0..LOOKS).find_map(|_| {
+pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let start = tokio::time::Instant::now();
+    let found = std::iter::repeat(()).take_while(|()| start.elapsed() < PATIENCE).find_map(|()| {
         std::thread::park_timeout(PAUSE);
         look()
     });
@@ -257,4 +262,64 @@ fn a_guard_outlives_its_heartbeat_check() {
     stage.edit("name: beat", "name: other");
     (0..70).for_each(|_| std::thread::park_timeout(Duration::from_secs(1)));
     assert_eq!(guard.0.try_wait().expect("it is ours"), None);
+}
+
+/// Configures a1, a2 and a3 as one cluster, and returns the only address in the context, a1's.
+fn configure_three_agents(sandbox: &Sandbox) -> String {
+    let path = |name: &str| sandbox.dir.path().join(format!("{name}.toml"));
+    let first: toml::Table =
+        std::fs::read_to_string(path("a1")).expect("it exists").parse().expect("TOML");
+    let mut configs = vec![("a1", first.clone())];
+    let mut members = vec![first["cluster"]["members"][0].clone()];
+    for name in ["a2", "a3"] {
+        sandbox.printed(&format!("ca issue agent {name} --address 127.0.0.1"), "table");
+        let mut config: toml::Table = first.to_string().replace("a1", name).parse().expect("TOML");
+        config["node"]["data_dir"] = name.into();
+        config["listen"]["dns"] = vec![free().to_string()].into();
+        config["listen"]["http"] = free().to_string().into();
+        let mut member = config["cluster"]["members"][0].clone();
+        for listener in ["peer", "api"] {
+            member[listener] = free().to_string().into();
+            config["listen"][listener] = member[listener].clone();
+        }
+        members.push(member);
+        configs.push((name, config));
+    }
+    for (name, mut config) in configs {
+        config["cluster"]["members"] = members.clone().into();
+        std::fs::write(path(name), config.to_string()).expect("it can be written");
+    }
+    first["listen"]["api"].as_str().expect("an address").to_owned()
+}
+
+#[test]
+fn a_restarted_guard_and_the_cli_outlive_the_only_agent_that_they_were_given() {
+    let sandbox = Sandbox::prepared();
+    let only_first = format!("--endpoint {}", configure_three_agents(&sandbox));
+    let _others = ["a2", "a3"].map(|name| sandbox.start_as(name, "ca --help"));
+    // A busy machine lengthens the elections, which a lease must outlast.
+    let mut stage = Stage::in_sandbox(sandbox, "follow", "30s");
+    let state = stage.sandbox.dir.path().join("state");
+    let options = format!("--heartbeat beat --grace 100ms {only_first}");
+    let mut command = stage.sandbox.command(&stage.line("e1", &options));
+    command.env("HOLDFAST_STATE_DIR", &state).stdout(Stdio::null());
+    let guard = Guard(command.spawn().expect("it starts"));
+    let first_run = stage.started("e1", &[]);
+    until("the stored members", || {
+        let mut files = std::fs::read_dir(&state).ok()?.flatten();
+        let file = files.find(|file| file.file_name().to_string_lossy().contains("members"))?;
+        let known: serde_json::Value =
+            serde_json::from_slice(&std::fs::read(file.path()).ok()?).ok()?;
+        known["roster"]["discovered"].get(1).cloned()
+    });
+    stage.sandbox.printed("status", "table");
+
+    drop(guard);
+    await_end(&first_run);
+    stage.agent = None;
+    let _guard = Guard(command.spawn().expect("it starts"));
+    stage.started("e1", &first_run);
+    stage.sandbox.printed("status", "table");
+    let exact = stage.sandbox.run(&format!("status {only_first}"));
+    assert_eq!(exact.status.code(), Some(4), "a command asks only the agents in --endpoint");
 }

@@ -14,6 +14,7 @@ mod planned;
 mod quick_start;
 mod regions;
 mod released;
+mod renewal;
 mod reports;
 mod sandbox;
 mod support_bundle;

@@ -6,9 +6,11 @@
 use std::path::{Path, PathBuf};
 
 use data_encoding::BASE64;
+use holdfast_client::certificate_reload;
+use holdfast_client::store::Store;
 use holdfast_report::{ReportError, ReportRecipe};
 use holdfast_types::Timestamp;
-use holdfast_wire::tls::{DocumentSignature, Identity, TlsError, TlsFiles, TlsMaterial};
+use holdfast_wire::tls::{DocumentSignature, Identity, TlsError, TlsFiles};
 use serde::Deserialize;
 use serde_json::json;
 
@@ -52,7 +54,9 @@ pub(super) fn run(args: &SignArgs, session: &Session) -> Outcome {
             .next("add --cert, --key and --ca, or specify a context file with --context FILE"));
     };
     let (now, unusable) = (clock::now(), |error: TlsError| Failure::error(error.to_string()));
-    let by = TlsMaterial::load(&TlsFiles { cert, key, ca: vec![ca] }, now).map_err(unusable)?;
+    let store = Store::beside(&cert);
+    let by = certificate_reload::load(&TlsFiles { cert, key, ca: vec![ca] }, &store, now)
+        .map_err(unusable)?;
     let signature = DocumentSignature::of(&signed(&report), &by, now).map_err(unusable)?;
     let written = json!({
         "signed_at": now.to_string(),

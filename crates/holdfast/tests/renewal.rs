@@ -1,0 +1,102 @@
+//! Clients renew their certificates at a real agent, unless they must not.
+
+use std::time::Duration;
+
+use holdfast_cli::clock;
+use holdfast_wire::ca::{Authority, CertificateRole, Subject, Terms};
+use holdfast_wire::pb::v1::RenewCertificateRequest;
+use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
+use tonic::transport::Endpoint;
+
+use crate::guard::until;
+use crate::sandbox::Sandbox;
+
+fn read(sandbox: &Sandbox, file: &str) -> String {
+    std::fs::read_to_string(sandbox.dir.path().join(file)).expect("it exists")
+}
+
+fn write(sandbox: &Sandbox, file: &str, text: &str) {
+    std::fs::write(sandbox.dir.path().join(file), text).expect("it can be written");
+}
+
+fn certificate(sandbox: &Sandbox, name: &str) -> CertificateFacts {
+    CertificateFacts::read(&sandbox.dir.path().join(format!("{name}.pem"))).expect("PEM").remove(0)
+}
+
+/// Writes a certificate for 30 days, of which 25 have passed.
+fn issue_aged(sandbox: &Sandbox, role: CertificateRole, name: &str, temporary: bool) {
+    let authority =
+        Authority::load(&read(sandbox, "ca.pem"), &read(sandbox, "ca.key")).expect("a CA");
+    let subject =
+        Subject { role, name: name.into(), groups: vec![], dns_names: vec![], addresses: vec![] };
+    let then = clock::now().before(Duration::from_secs(25 * 86_400));
+    let terms = Terms { temporary, ..Terms::days(30).expect("possible") };
+    let issued = authority.issue_on(&subject, then, terms).expect("issued");
+    write(sandbox, &format!("{name}.pem"), &issued.cert_pem);
+    write(sandbox, &format!("{name}.key"), &issued.key_pem);
+}
+
+/// Asks the agent directly, since the CLI does not ask for what it cannot get.
+async fn refusal(sandbox: &Sandbox, name: &str) -> String {
+    let [cert, key] = ["pem", "key"].map(|ending| read(sandbox, &format!("{name}.{ending}")));
+    let material =
+        TlsMaterial::from_pem(&cert, &key, &read(sandbox, "ca.pem"), clock::now()).expect("usable");
+    let context: toml::Table = read(sandbox, "context.toml").parse().expect("TOML");
+    let address = context["endpoints"][0].as_str().expect("an address");
+    let endpoint = Endpoint::from_shared(format!("https://{address}")).expect("a URL");
+    let channel = endpoint.tls_config(material.client(None)).expect("usable").connect_lazy();
+    let mut client = holdfast_cli::client::credentials(channel);
+    let response = client.renew_certificate(RenewCertificateRequest::default()).await;
+    response.expect_err(name).message().to_owned()
+}
+
+#[tokio::test]
+async fn workloads_and_the_operators_of_members_renew_and_nobody_else() {
+    use CertificateRole::{User, Workload};
+
+    let sandbox = &Sandbox::prepared();
+    write(
+        sandbox,
+        "a1.toml",
+        &read(sandbox, "a1.toml").replace("[tls]", "[tls]\nca_key = \"ca.key\""),
+    );
+    let _agent = sandbox.start();
+    for (role, name) in [(Workload, "db"), (User, "operator@a1")] {
+        issue_aged(sandbox, role, name, false);
+        let old = certificate(sandbox, name);
+        let new = until("the renewal", || {
+            sandbox.printed(&format!("status --cert {name}.pem --key {name}.key"), "table");
+            Some(certificate(sandbox, name)).filter(|new| new.ends > old.ends)
+        });
+        assert_eq!(Terms::of(&new), Terms::of(&old));
+        write(sandbox, &format!("{name}.old"), &old.pem());
+    }
+
+    sandbox.printed("ca revoke ./db.old --reason leaked --yes", "table");
+    until("the revocation of the successor", || {
+        (sandbox.run("status --cert db.pem --key db.key").status.code() == Some(5)).then_some(())
+    });
+    issue_aged(sandbox, Workload, "migration", true);
+    issue_aged(sandbox, User, "bob", false);
+    issue_aged(sandbox, User, "operator@gone", false);
+    for (name, why) in [
+        ("db", "revoked"),
+        ("migration", "--no-renew"),
+        ("bob", "personal"),
+        ("operator@gone", "not a member"),
+    ] {
+        let message = refusal(sandbox, name).await;
+        assert!(message.contains(why), "{name}: {message}");
+    }
+}
+
+#[test]
+fn a_temporary_certificate_stays_so_when_an_administrator_renews_it() {
+    let sandbox = &Sandbox::prepared();
+    for line in
+        ["ca issue workload job --days 7 --no-renew", "ca renew job", "ca renew job --keep-key"]
+    {
+        sandbox.printed(line, "table");
+        assert!(!certificate(sandbox, "job").is_renewable_by_client(), "{line}");
+    }
+}
