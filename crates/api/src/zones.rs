@@ -14,8 +14,8 @@ use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::view::CopyStatus;
 use holdfast_state::{Command, Declared, Rejection, View};
-use holdfast_types::logic_version::ZONE_PATCHES;
-use holdfast_types::spec::Zone;
+use holdfast_types::logic_version::{MEMBER_NAME_SERVERS, ZONE_PATCHES};
+use holdfast_types::spec::{NameServer, Zone, spec_error};
 use holdfast_types::zone::patch::ZonePatch;
 use holdfast_types::{DnsName, SharedMap};
 use holdfast_wire::Convert;
@@ -82,10 +82,11 @@ impl Registry {
         let with_id = |refusal: Refusal| refusal.with("request_id", &id);
         let version = self.0.latest().answers.logic_version;
         let zone = call.body.zone.take();
-        let zone = at_length(|| declared(zone).map(|zone| zone.known_to(version)));
+        let zone = at_length(|| declared(zone, version));
         let zone = zone.map_err(with_id)?;
         let before =
             self.0.latest().zones.get(&zone.name).map_or(0, |stored| stored.0.records.len());
+        let removed_name_servers = at_length(|| removed_servers(&zone, &self.0.latest()));
         let (index, revision, changed) = if call.body.validate_only {
             let if_revision = call.body.if_revision;
             let view = self.0.agreed(call.within).await?;
@@ -117,6 +118,7 @@ impl Registry {
             changed,
             missing_keys,
             dead_aliases,
+            removed_name_servers: if changed { removed_name_servers } else { Vec::new() },
             records_before: u32::try_from(before).unwrap_or(u32::MAX),
         })
     }
@@ -168,6 +170,7 @@ impl Registry {
             copy: view.copies.get(&name).map(|status| copy_entry(status)),
             serial: served.map_or(0, |answers| answers.serial),
             signed: served.is_some_and(|answers| !answers.signing.keys.is_empty()),
+            name_servers: served_servers(&view, &name).iter().map(Convert::to_proto).collect(),
         })
     }
 
@@ -194,6 +197,8 @@ impl Registry {
                 parent_unchecked: signing.map_or_else(Vec::new, |s| s.parent_unchecked(name)),
                 missing_keys: missing_keys(zone, &view),
                 dynamic: count(dynamic.flatten().count()),
+                name_servers: served_servers(&view, name).iter().map(Convert::to_proto).collect(),
+                follows_members: zone.follows_members(),
             }
         });
         Ok(pb::ListZonesResponse { zones: zones.collect(), index: view.answers.index })
@@ -205,6 +210,25 @@ fn patch(view: &View, zone: &Zone) -> Option<ZonePatch> {
     let (stored, revision) = view.zones.get(&zone.name)?;
     let taken = view.answers.logic_version >= ZONE_PATCHES;
     taken.then(|| ZonePatch::between((stored, *revision), zone))
+}
+
+fn served_servers<'a>(view: &'a View, apex: &DnsName) -> &'a [NameServer] {
+    view.served_zone(apex).map_or(&[], |zone| &zone.name_servers)
+}
+
+/// The name servers that a declaration removes or takes addresses from, with the addresses that go.
+fn removed_servers(zone: &Zone, view: &View) -> Vec<pb::NameServer> {
+    if zone.primaries.is_some() {
+        return Vec::new();
+    }
+    let after = view.name_servers_for(zone);
+    let removed = served_servers(view, &zone.name).iter().filter_map(|server| {
+        let kept: Vec<&NameServer> = after.iter().filter(|one| one.name == server.name).collect();
+        let mut gone = server.clone();
+        gone.addresses.retain(|address| !kept.iter().any(|one| one.addresses.contains(address)));
+        (kept.is_empty() || !gone.addresses.is_empty()).then(|| gone.to_proto())
+    });
+    removed.collect()
 }
 
 /// The keys that a zone names and that do not exist: whoever should sign with them is refused.
@@ -240,9 +264,16 @@ fn copy_entry(status: &CopyStatus) -> pb::ZoneCopy {
     }
 }
 
-fn declared(proto: Option<pb::Zone>) -> Result<Zone, Refusal> {
+fn declared(proto: Option<pb::Zone>, version: u32) -> Result<Zone, Refusal> {
     let proto = proto.ok_or_else(|| Refusal::field("zone", "it is missing"))?;
     let zone = Zone::from_proto(proto).map_err(inside("zone"))?;
     zone.validate().map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))?;
-    Ok(zone)
+    if zone.follows_members() && version < MEMBER_NAME_SERVERS {
+        let problem = format!(
+            "a zone needs at least one below cluster version {MEMBER_NAME_SERVERS}; list them, or \
+             run `holdfast cluster finalize-upgrade`"
+        );
+        return Err(Rejection::InvalidSpec(spec_error("name_servers", problem)).into());
+    }
+    Ok(zone.known_to(version))
 }

@@ -103,6 +103,8 @@ pub struct View {
     pub agents: Arc<BTreeMap<AgentId, Agent>>,
     /// Roles of the agents that do not have all.
     pub roles: Arc<BTreeMap<AgentId, crate::cluster::agent_roles::AgentRoles>>,
+    /// Addresses at which resolvers reach each agent.
+    pub dns_addresses: Arc<BTreeMap<AgentId, Vec<core::net::IpAddr>>>,
     /// Ids of the group's members.
     pub members: Arc<BTreeSet<AgentId>>,
     /// Ids of the group's voters.

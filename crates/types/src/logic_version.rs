@@ -223,6 +223,8 @@ pub const EXEMPT_OUTAGES: u32 = 19;
 pub const EXPECTED_DOWNTIME: u32 = 19;
 /// Observers report failure ratios, and `failover.max_failure_percent` ejects endpoints.
 pub const FAILURE_RATIO: u32 = 19;
+/// A zone that declares no name servers has the agents of its group.
+pub const MEMBER_NAME_SERVERS: u32 = 19;
 /// Only a host name that a declaration adds inherits the addresses of removed endpoints.
 pub const NEW_NAMES_INHERIT: u32 = 19;
 /// The pipeline decides from override records; traffic commands are atomic, evacuations are

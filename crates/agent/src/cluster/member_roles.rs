@@ -25,7 +25,7 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(30);
 /// Time for which a learner is asked in one look.
 const PATIENCE: Duration = Duration::from_millis(100);
 
-/// Begins the tasks `timers`, `roles` and, where the configuration has any, `learners`.
+/// Begins the tasks `timers`, `roles`, `addresses` and, if the configuration has any, `learners`.
 pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
     let members = config.cluster.members.iter();
     let learners: Vec<Member> = members.filter(|one| !one.votes).map(member_of).collect();
@@ -38,6 +38,7 @@ pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
         tracing::warn!(why, "the first members are placed badly");
     }
     tasks.run("roles", (group.clone(), config.node.clone()), declare_roles);
+    super::dns_addresses::begin(tasks, group, config);
     tasks.run("timers", group.clone(), |group: Group| async move { group.keep_pace().await });
 }
 

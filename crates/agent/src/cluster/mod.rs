@@ -2,6 +2,7 @@
 //! gate.
 
 pub(crate) mod auto_join;
+mod dns_addresses;
 pub(crate) mod leader_placement;
 pub(crate) mod leader_step_down;
 pub(crate) mod member_roles;

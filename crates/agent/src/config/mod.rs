@@ -131,6 +131,8 @@ pub struct Node {
     pub data_dir: PathBuf,
     /// Where it writes status pages, if it does.
     pub pages_dir: Option<PathBuf>,
+    /// Where resolvers reach it, if not at the addresses of `listen.dns`.
+    pub public_addresses: Vec<IpAddr>,
     /// Whom it runs as once its ports are open; as it was started without one.
     pub user: Option<String>,
     /// The group that it runs as; the user's own without one.

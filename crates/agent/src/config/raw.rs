@@ -79,6 +79,8 @@ struct RawNode {
     roles: Option<Vec<String>>,
     data_dir: PathBuf,
     pages_dir: Option<PathBuf>,
+    #[serde(default)]
+    public_addresses: Vec<IpAddr>,
     user: Option<String>,
     group: Option<String>,
 }
@@ -387,10 +389,22 @@ impl RawNode {
             roles,
             data_dir,
             pages_dir,
+            public_addresses: public_addresses(self.public_addresses)?,
             user: self.user,
             group: self.group,
         })
     }
+}
+
+fn public_addresses(all: Vec<IpAddr>) -> Result<Vec<IpAddr>, Problem> {
+    let most = holdfast_types::spec::NameServer::MAX_AGENT_ADDRESSES;
+    if all.len() > most || all.iter().any(|one| one.is_unspecified() || one.is_multicast()) {
+        return Err(problem(
+            "node.public_addresses",
+            format!("give at most {most} unicast addresses"),
+        ));
+    }
+    Ok(all)
 }
 
 impl RawListen {

@@ -29,11 +29,12 @@ const SHARED: [&str; 16] = [
 /// Keys of shared sections that name a program or an address of this host.
 const LOCAL: [&str; 2] = ["probe.commands", "probe.icmp_source"];
 /// Keys that a join writes itself, or that the new agent does not need.
-const OWN: [&str; 13] = [
+const OWN: [&str; 14] = [
     "node.name",
     "node.id",
     "node.region",
     "node.roles",
+    "node.public_addresses",
     "node.data_dir",
     "cluster.id",
     "cluster.members",

@@ -300,8 +300,7 @@ fn stands(view: &View, service: &ServiceId, epoch: Epoch) -> bool {
 /// What is asked about a service's name, in which zone, and what has to come; `None` where it has no answer.
 pub(crate) fn question(view: &View, service: &ServiceId) -> Option<(Lookup, Arc<Zone>, Expected)> {
     let name = &view.services.get(service).filter(|it| !it.spec.dns.external)?.spec.dns.name;
-    let apex = &zone_of(&view.answers, name)?.zone.name;
-    let (zone, _) = view.zones.get(apex)?;
+    let zone = view.delegated_as(&zone_of(&view.answers, name)?.zone.name)?;
     let kinds = [QueryType::A, QueryType::Aaaa];
     let of = |asked| Some((asked, Expected::of(view, name, asked)?));
     let told =
@@ -309,7 +308,7 @@ pub(crate) fn question(view: &View, service: &ServiceId) -> Option<(Lookup, Arc<
     let (asked, expected) = kinds.into_iter().filter_map(of).find(told)?;
     let (name, targets) = (name.clone(), Vec::new());
     let lookup = Lookup { name, asked, zone: zone.name.clone(), targets, parent: false };
-    Some((lookup, zone.clone(), expected))
+    Some((lookup, zone, expected))
 }
 
 #[cfg(test)]

@@ -34,8 +34,8 @@ pub(crate) async fn check(
         ));
     }
     let apex = zone_of(&view.answers, &name).map(|zone| zone.zone.name.clone());
-    let (zone, _) = apex
-        .and_then(|apex| view.zones.get(&apex))
+    let zone = &apex
+        .and_then(|apex| view.delegated_as(&apex))
         .ok_or_else(|| Refusal::not_found("zone of the name", &request.name))?;
     let unknown = || Refusal::not_found("name", &request.name);
     Expected::of(&view, &name, asked).ok_or_else(unknown)?;

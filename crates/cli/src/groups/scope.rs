@@ -198,6 +198,7 @@ const SCOPES: &[(Scope, &[&str])] = &[
             "zone export",
             "zone get",
             "zone import",
+            "zone name-servers",
         ],
     ),
     (

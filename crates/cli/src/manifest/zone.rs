@@ -33,7 +33,7 @@ pub(super) struct ZoneForm {
     /// The TTL of records without one. Default: `5m`.
     #[serde(default = "default_ttl")]
     ttl: Span,
-    /// None where the zone comes from primaries.
+    /// Default: the agents of the group. None where the zone comes from primaries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     name_servers: Vec<NameServerForm>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -118,6 +118,9 @@ fn check_forwarded(
         Command::DeclareRoles { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} declares the roles of agent {agent}; every agent declares its own"
         ))),
+        Command::DeclareDnsAddresses { agent, .. } if *agent != from => Err(denied(format!(
+            "agent {from} declares the addresses of agent {agent}; every agent declares its own"
+        ))),
         Command::ReportBackup { agent, .. } if *agent != from => Err(denied(format!(
             "agent {from} reports a backup of agent {agent}; every agent reports its own"
         ))),
@@ -143,6 +146,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     | Command::ReportConditions { .. }
                     | Command::RecordAddresses { .. }
                     | Command::DeclareRoles { .. }
+                    | Command::DeclareDnsAddresses { .. }
                     | Command::ChangeSealing(_)
                     | Command::ReplaySpool(_)
                     | Command::ReportBackup { .. }

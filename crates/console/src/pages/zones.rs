@@ -106,7 +106,9 @@ fn facts(visit: &Visit<'_>, zone: &pb::Zone, found: &pb::GetZoneResponse) -> Par
         };
         ("Last transfer", Cell::new(text).detail(&copy.stale))
     }));
-    let servers = zone.name_servers.iter();
+    let servers =
+        if zone.name_servers.is_empty() { &found.name_servers } else { &zone.name_servers };
+    let servers = servers.iter();
     facts.extend(
         servers.map(|it| ("Name server", Cell::new(&it.name).detail(it.addresses.join(", ")))),
     );

@@ -277,6 +277,7 @@ impl Ask {
             | C::ReportConditions { .. }
             | C::RecordAddresses { .. }
             | C::DeclareRoles { .. }
+            | C::DeclareDnsAddresses { .. }
             | C::RecordPlan { .. }
             | C::RecordSeen { .. }
             | C::RecordEvents { term: Some(_), .. }

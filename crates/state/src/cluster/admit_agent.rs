@@ -3,6 +3,7 @@
 //! An observer counts in quorums from then on, even while it is silent.
 
 use alloc::format;
+use alloc::vec::Vec;
 
 use holdfast_failover::status::Agent;
 use holdfast_types::id::{AgentId, AgentName, RegionName};
@@ -59,6 +60,7 @@ impl State {
             roles: None,
             signer: None,
             void_through: None,
+            dns_addresses: Vec::new(),
         };
         if stored.is_none() && self.is_sweeping(SweepScope::Voided) {
             // The opinions of a removed agent are void only while its id is unknown.

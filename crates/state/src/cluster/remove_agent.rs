@@ -21,6 +21,7 @@ impl State {
         self.published.mark_agents();
         self.void_observer(work, agent);
         work.emit(None, Event::AgentRemoved { agent });
+        self.derive_all_records(work);
         self.sweep(work, SweepScope::All);
         Ok(Reply::Done)
     }

@@ -564,6 +564,13 @@ pub enum Command {
         /// The report.
         report: crate::backup::ledger::BackupReport,
     },
+    /// Records the addresses at which resolvers reach an agent.
+    DeclareDnsAddresses {
+        /// Id of the agent that reports.
+        agent: AgentId,
+        /// Its addresses; none if it does not serve DNS.
+        addresses: Vec<core::net::IpAddr>,
+    },
 }
 
 impl Command {
@@ -650,6 +657,7 @@ impl Command {
             Self::RecoverGroup { .. } => "recover_group",
             Self::AcknowledgeAlert { .. } => "acknowledge_alert",
             Self::DeclareRoles { .. } => "declare_roles",
+            Self::DeclareDnsAddresses { .. } => "declare_dns_addresses",
             Self::RecordAddresses { .. } => "record_addresses",
             Self::ReportConditions { .. } => "report_conditions",
             Self::ChangeOutbox { .. } => "change_outbox",

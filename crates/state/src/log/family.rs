@@ -94,6 +94,7 @@ impl Command {
             | Self::ReportConditions { .. }
             | Self::RecordAddresses { .. }
             | Self::DeclareRoles { .. }
+            | Self::DeclareDnsAddresses { .. }
             | Self::RecordEvents { .. }
             | Self::ReplaySpool(_)
             | Self::ReportBackup { .. }

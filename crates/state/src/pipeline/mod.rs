@@ -484,6 +484,9 @@ impl State {
                 Ok(self.record_addresses(work, *agent, lookups))
             }
             Command::DeclareRoles { agent, roles } => self.declare_roles(work, *agent, *roles),
+            Command::DeclareDnsAddresses { agent, addresses } => {
+                self.declare_dns_addresses(work, *agent, addresses)
+            }
             Command::ReportConditions { agent, reported } => self.take_conditions(*agent, reported),
             Command::ChangeOutbox { to, change } => {
                 self.monitor_command(|monitor| monitor.change_outbox(work, to, change))

@@ -50,14 +50,16 @@ impl State {
         work: &mut ApplyContext<'_>,
         step: &ZoneMove,
     ) -> Result<Reply, Rejection> {
-        match step {
+        let reply = match step {
             ZoneMove::Release { apex, to } => self.release_zone(work, apex, *to),
             ZoneMove::Acquire { proof, parcel } => self.acquire_zone(work, proof, parcel),
             ZoneMove::Learn { apex, owner, epoch, declined } => {
                 self.learn_owner(work, apex, *owner, *epoch, declined)
             }
             ZoneMove::Reclaim { apex } => self.reclaim_zone(work, apex),
-        }
+        }?;
+        self.derive_all_records(work);
+        Ok(reply)
     }
 
     /// Returns the number that this entry gives to a changed answer, a grant or an override.

@@ -221,6 +221,8 @@ pub struct AgentState {
     pub signer: Option<holdfast_types::octets::Octets>,
     /// Boot and number of the last report whose opinions are void, until a sweep has removed them.
     pub void_through: Option<(BootId, u64)>,
+    /// Addresses at which resolvers reach the agent.
+    pub dns_addresses: Vec<core::net::IpAddr>,
 }
 
 impl AgentState {
@@ -261,6 +263,8 @@ pub struct ZoneState {
     pub former_ttls_until: Timestamp,
     /// Difference by which the zone's serials are ahead of the log index.
     pub serial_lead: u32,
+    /// Name servers of a zone that declares none.
+    pub member_servers: Vec<holdfast_types::spec::NameServer>,
 }
 
 impl ZoneState {
@@ -277,7 +281,13 @@ impl ZoneState {
             dynamic: Dynamic::new(),
             former_ttls_until: Timestamp(0),
             serial_lead: 0,
+            member_servers: Vec::new(),
         }
+    }
+
+    /// Returns the records below the apex that follow from the members.
+    pub(crate) fn derived_records(&self) -> impl Iterator<Item = Record> {
+        self.member_servers.iter().flat_map(|server| server.glue(self.zone.ttl))
     }
 
     /// Returns the SOA's serial, which grows with the log, in serial arithmetic (RFC 1982).

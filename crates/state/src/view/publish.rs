@@ -238,6 +238,8 @@ impl Published {
         answers.owners = data.ownership.owners.clone();
         let agents = || data.agents.iter().map(|(id, a)| (*id, a.agent.clone())).collect();
         let roles = || data.agents.iter().filter_map(|(id, a)| Some((*id, a.roles?))).collect();
+        let addresses =
+            || data.agents.iter().map(|(id, a)| (*id, a.dns_addresses.clone())).collect();
         let overrides = || data.overrides.clone();
         let joined = !self.view.members.iter().eq(data.membership.members.keys());
         let members = || data.membership.members.keys().copied().collect();
@@ -263,6 +265,7 @@ impl Published {
             revisions: data.revisions.clone(),
             owners: data.owners.clone(),
             pending: data.pending.clone(),
+            dns_addresses: renewed(&self.view.dns_addresses, self.agents, addresses),
             roles: renewed(&self.view.roles, self.agents, roles),
             agents: renewed(&self.view.agents, core::mem::take(&mut self.agents), agents),
             members: renewed(&self.view.members, joined, members),
@@ -375,8 +378,9 @@ impl Published {
             if records.contains(&apex) {
                 let old = names_of_zone(&self.view.answers, &apex);
                 let of_service = |name: &DnsName| owners.contains_key(name);
-                let names =
-                    served.map(|(state, zone)| static_names(zone, &state.dynamic, of_service));
+                let names = served.map(|(state, zone)| {
+                    static_names(zone, &state.dynamic, state.derived_records(), of_service)
+                });
                 let mut names = names.unwrap_or_default();
                 if served.is_some() && data.writers.incomplete.contains_key(&apex) {
                     refuse_missing(&apex, &mut names, of_service);
@@ -512,6 +516,7 @@ fn renewed<T>(old: &Arc<T>, changed: bool, new: impl FnOnce() -> T) -> Arc<T> {
 
 fn zone_answers(state: &ZoneState, zone: &Zone, smallest_ttl: Option<Duration>) -> ZoneAnswers {
     let Zone { soa, name_servers, ttl, .. } = zone;
+    let name_servers = if name_servers.is_empty() { &state.member_servers } else { name_servers };
     let (soa, name_servers) = (soa.clone(), each_once(name_servers));
     let zone = Zone { soa, name_servers, ttl: *ttl, ..state.zone.head() };
     let negative_ttl = zone.soa.negative_ttl.min(smallest_ttl.unwrap_or(zone.soa.negative_ttl));

@@ -6,7 +6,9 @@ use alloc::string::ToString;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use holdfast_types::logic_version::{IMPORTED_SERIALS, INCREMENTAL_ZONE_CHECKS};
+use holdfast_types::logic_version::{
+    IMPORTED_SERIALS, INCREMENTAL_ZONE_CHECKS, MEMBER_NAME_SERVERS,
+};
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Kind, RecordData, SpecError, Zone};
 use holdfast_types::stored;
@@ -58,6 +60,7 @@ impl State {
                 state.stale = problem.left_out.map(ToString::to_string);
             }
             state.dynamic = stored.dynamic.clone();
+            state.member_servers = stored.member_servers.clone();
         }
         let replaced =
             stored.map(|stored| (stored.revision, Declaration::Zone(stored.zone.clone())));
@@ -67,6 +70,7 @@ impl State {
         let digest = stored::hash(&*zone, self.data.logic_version).to_string();
         work.emit(None, Event::ZoneApplied { zone: zone.name.clone(), digest });
         self.record_revision(work, &DeclarationKey::Zone(zone.name.clone()), replaced);
+        self.derive_records(work, &zone.name);
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
 
@@ -81,6 +85,9 @@ impl State {
         zone: &Zone,
         if_revision: Option<u64>,
     ) -> Result<(Declared, Option<ZoneChanges>), Rejection> {
+        if self.data.logic_version < MEMBER_NAME_SERVERS {
+            zone.require_name_servers().map_err(Rejection::InvalidSpec)?;
+        }
         let stored = self.data.zones.get(&zone.name);
         let changes = stored.and_then(|stored| ZoneChanges::between(&stored.zone, zone));
         let checked =
@@ -117,6 +124,7 @@ impl State {
                 self.check_zone_names(zone)?;
             }
         }
+        self.check_member_servers(zone)?;
         self.check_secondaries(zone)?;
         if zone.primaries.is_some() {
             self.check_apex(&zone.name)?;
@@ -205,7 +213,11 @@ fn kept_copy(stored: &ZoneState, zone: &Zone) -> Option<Arc<Copied>> {
         (Some(copied), Some(_)) => {
             Some(Arc::new(Copied { serial: None, ..copied.as_ref().clone() }))
         }
-        (_, None) => Some(Arc::new(Copied::of_declared(&stored.zone, stored.revision))),
+        (_, None) => {
+            let mut served = Zone::clone(&stored.zone);
+            served.name_servers.extend_from_slice(&stored.member_servers);
+            Some(Arc::new(Copied::of_declared(&served, stored.revision)))
+        }
         (None, Some(_)) => None,
     }
 }

@@ -6,6 +6,7 @@ mod delete_zone;
 mod external_names;
 mod key_rollover;
 mod name_ownership;
+mod name_servers;
 mod patch_zone;
 pub(crate) mod record_diff;
 mod record_zone_copy;

@@ -85,7 +85,7 @@ mod tests {
             valid(Zone { primaries: from(&["192.0.2.1:53"]), ..zone() }),
             Err("primaries".into())
         );
-        assert_eq!(valid(bare()), Err("name_servers".into()));
+        assert_eq!(valid(bare()), Ok(()));
         for impossible in [&[][..], &["0.0.0.0:53"], &["192.0.2.1:0"], &["192.0.2.1:53"; 9]] {
             let refused = valid(Zone { primaries: from(impossible), ..bare() });
             assert_eq!(refused, Err("primaries.addresses".into()), "{impossible:?}");

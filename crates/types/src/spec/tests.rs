@@ -190,7 +190,6 @@ fn zones() {
         let error = changed.validate().expect_err(field);
         assert!(error.to_string().starts_with(field), "{field}: {error}");
     };
-    refuses("name_servers", &|z| z.name_servers.clear());
     refuses("name_servers[ns1", &|z| z.name_servers[0].addresses.clear());
     refuses("name:", &|z| z.name = name("*.example.test"));
     refuses("ttl", &|z| z.ttl = Duration::MAX);

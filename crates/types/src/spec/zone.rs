@@ -59,6 +59,17 @@ pub struct NameServer {
     pub addresses: Vec<IpAddr>,
 }
 
+impl NameServer {
+    /// Most addresses of an agent that become glue.
+    pub const MAX_AGENT_ADDRESSES: usize = 8;
+
+    /// Returns the server's A and AAAA records.
+    pub fn glue(&self, ttl: Duration) -> impl Iterator<Item = Record> {
+        let data = self.addresses.iter().map(|address| (*address).into());
+        data.map(move |data| Record { name: self.name.clone(), ttl, data })
+    }
+}
+
 /// A zone that the agents answer for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Zone {
@@ -66,7 +77,7 @@ pub struct Zone {
     pub name: DnsName,
     /// Fields of the SOA record.
     pub soa: Soa,
-    /// Name servers, at least one; none if the zone has primaries.
+    /// Name servers; none if the zone has primaries, or if they follow the members.
     ///
     /// The first one is the SOA's MNAME.
     pub name_servers: Vec<NameServer>,
@@ -129,6 +140,19 @@ impl Zone {
         }
     }
 
+    /// Returns `true` if the name servers are the agents of the zone's group.
+    pub fn follows_members(&self) -> bool {
+        self.name_servers.is_empty() && self.primaries.is_none()
+    }
+
+    /// Checks that the zone has name servers or primaries of its own, as a zone file must.
+    pub fn require_name_servers(&self) -> Result<(), SpecError> {
+        if self.follows_members() {
+            return Err(spec_error("name_servers", "a zone needs at least one"));
+        }
+        Ok(())
+    }
+
     /// Returns the SOA's MNAME, which is the first name server.
     pub fn mname(&self) -> &DnsName {
         self.name_servers.first().map_or(&self.name, |server| &server.name)
@@ -169,13 +193,7 @@ impl Zone {
 
     /// Checks that all fields are valid. Errors: the first invalid field, with the allowed values.
     pub fn validate(&self) -> Result<(), SpecError> {
-        match &self.primaries {
-            Some(primaries) => primaries.validate(self)?,
-            None if self.name_servers.is_empty() => {
-                return Err(spec_error("name_servers", "a zone needs at least one"));
-            }
-            None => {}
-        }
+        self.primaries.iter().try_for_each(|primaries| primaries.validate(self))?;
         if self.name.is_wildcard() {
             return Err(spec_error("name", "a zone has a name of its own, not a wildcard"));
         }

@@ -142,7 +142,7 @@ const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentRoles { voter prober dns }
-    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 void_through @18 }
+    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 void_through @18 dns_addresses @19 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
         AuditAltered @14 SealingKeys@14 RegionQuorum @18 DnsProvider @18 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9
@@ -245,7 +245,7 @@ const SHAPES: &[Shape] = shapes! {
         RecordAddresses @18 { agent lookups } ResumeMonitoring @18 { reason }
         RegisterLeased @18 RenewLease @18 { lease }
         DecideApproval @18 { id decision comment } ReleaseResource @18 { resource }
-        SetSwitches @19 { on off reason } ]
+        SetSwitches @19 { on off reason } DeclareDnsAddresses @19 { agent addresses } ]
     CommandCheck { command port fail_on_warning }
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
@@ -723,6 +723,7 @@ const SHAPES: &[Shape] = shapes! {
     ZoneOwner { group epoch held }
     ZonePatch { since @2 head @2 splices @2 }
     ZoneRelease { proof parcel since }
-    ZoneState { zone revision touched signing copied stale dynamic former_ttls_until serial_lead @2 }
+    ZoneState { zone revision touched signing copied stale dynamic former_ttls_until serial_lead @2
+        member_servers @19 }
     ZoneUpdate { zone key prerequisites changes }
 };

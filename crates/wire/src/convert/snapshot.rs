@@ -302,6 +302,7 @@ fn agent(state: &AgentState) -> pb::AgentState {
         signer: state.signer.as_ref().map(|mark| mark.0.clone()),
         void_boot: state.void_through.map(|(boot, _)| boot.0),
         void_sequence: state.void_through.map_or(0, |(_, sequence)| sequence),
+        dns_addresses: state.dns_addresses.iter().map(ToString::to_string).collect(),
     }
 }
 
@@ -319,9 +320,21 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
     let (sequence, roles) = (proto.sequence, optional("roles", proto.roles)?);
     let signer = proto.signer.map(holdfast_types::octets::Octets);
     let void_through = proto.void_boot.map(|boot| (BootId(boot), proto.void_sequence));
+    let dns_addresses = proto.dns_addresses.iter().map(|text| parse("dns_addresses", text));
+    let dns_addresses = dns_addresses.collect::<Result<_, _>>()?;
     Ok((
         agent.id,
-        AgentState { agent, boot, sequence, paged, conditions, roles, signer, void_through },
+        AgentState {
+            agent,
+            boot,
+            sequence,
+            paged,
+            conditions,
+            roles,
+            signer,
+            void_through,
+            dns_addresses,
+        },
     ))
 }
 
@@ -387,6 +400,7 @@ fn zone(state: &ZoneState) -> pb::ZoneState {
         dynamic: state.dynamic.values().flatten().map(Convert::to_proto).collect(),
         former_ttls_until_ms: state.former_ttls_until.0,
         serial_lead: state.serial_lead,
+        member_servers: list(&state.member_servers),
     }
 }
 
@@ -400,6 +414,7 @@ fn from_zone(proto: pb::ZoneState) -> Result<(DnsName, ZoneState), DecodeError> 
         signing,
         former_ttls_until: Timestamp(proto.former_ttls_until_ms),
         serial_lead: proto.serial_lead,
+        member_servers: from_list("member_servers", proto.member_servers)?,
         copied: copied.map(Arc::new),
         stale: proto.stale,
         dynamic: from_dynamic(proto.dynamic)?,

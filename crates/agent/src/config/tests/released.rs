@@ -72,6 +72,7 @@ fn meant(base: &Path) -> AgentConfig {
             roles: AgentRoles::ALL,
             data_dir: base.join("data"),
             pages_dir: None,
+            public_addresses: Vec::new(),
             user: Some("holdfast".to_owned()),
             group: Some("dns".to_owned()),
         },

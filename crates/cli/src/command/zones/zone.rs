@@ -2,6 +2,7 @@
 
 mod dnssec;
 pub(crate) mod migration;
+pub(crate) mod name_servers;
 mod zone_file;
 
 use std::fmt::Write as _;
@@ -41,6 +42,8 @@ pub(crate) enum Args {
     Diff(zone_file::DiffArgs),
     /// Print a zone's records as a zone file.
     Export(zone_file::ExportArgs),
+    /// Print the NS and glue records for the parent zone, or let them follow the members.
+    NameServers(name_servers::Args),
     /// Move a zone and its services to another group, and wait for the move to complete.
     Move(migration::MoveArgs),
     /// Show which group owns each zone.
@@ -100,6 +103,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Import(args) => return zone_file::import(&args, session).await,
         Args::Diff(args) => return zone_file::diff(&args, session).await,
         Args::Export(args) => zone_file::export(&args, session).await?,
+        Args::NameServers(args) => return name_servers::run(&args, session).await,
         Args::Move(args) => migration::run(&args, session).await?,
         Args::Owners(args) => migration::owners(&args, session).await?,
     }
@@ -176,7 +180,9 @@ fn get_page(answer: &pb::GetZoneResponse) -> Page {
         humanize::seconds(zone.ttl_ms),
         answer.revision
     );
-    for server in &zone.name_servers {
+    let servers =
+        if zone.name_servers.is_empty() { &answer.name_servers } else { &zone.name_servers };
+    for server in servers {
         // Writing to a String cannot fail.
         let _ = writeln!(text, "name server {} {}", server.name, server.addresses.join(" "));
     }

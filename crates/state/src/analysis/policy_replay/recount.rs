@@ -89,6 +89,7 @@ pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
                 roles,
                 signer: None,
                 void_through: None,
+                dns_addresses: Vec::new(),
             },
         )
     };

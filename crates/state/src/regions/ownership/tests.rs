@@ -3,6 +3,7 @@
 mod heritage;
 mod model;
 mod moves;
+mod name_servers;
 mod register;
 mod safeguards;
 

@@ -32,6 +32,7 @@ impl State {
         is_listed
             || state.dynamic.contains_key(name)
             || served.name_servers.iter().any(|server| server.name == *name)
+            || state.member_servers.iter().any(|server| server.name == *name)
     }
 
     /// Returns the names with data at and below a name of a declared zone, in order and each once.

@@ -35,15 +35,18 @@ pub fn dead_aliases<'a>(view: &View, zone: &'a Zone) -> Vec<(&'a DnsName, &'a Dn
 
 fn with_zone(view: &View, zone: &Zone) -> Answers {
     let mut answers = view.answers.as_ref().clone();
-    let Zone { name: apex, soa, name_servers, ttl, .. } = zone;
+    let Zone { name: apex, soa, ttl, .. } = zone;
+    let name_servers = view.name_servers_for(zone);
+    let members = name_servers.iter().filter(|_| zone.follows_members());
+    let glue = members.flat_map(|server| server.glue(*ttl));
     let old = names_of_zone(&answers, apex);
     let of_service =
         |name: &DnsName| view.answers.names.get(name).is_some_and(|here| here.service.is_some());
     let dynamic = view.dynamic.get(apex).cloned().unwrap_or_default();
     let mut renaming = Renaming::default();
-    renaming.replace(&view.answers, old, static_names(zone, &dynamic, of_service));
+    renaming.replace(&view.answers, old, static_names(zone, &dynamic, glue, of_service));
     renaming.carry_out(&mut answers);
-    let zone = Zone::new(apex.clone(), soa.clone(), name_servers.clone(), *ttl);
+    let zone = Zone::new(apex.clone(), soa.clone(), name_servers, *ttl);
     answers.zones.insert(apex.clone(), Arc::new(ZoneAnswers::new(zone, 0)));
     answers
 }

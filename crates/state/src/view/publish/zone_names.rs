@@ -10,7 +10,7 @@ use core::time::Duration;
 
 use holdfast_failover::answers::{NameAnswers, Pick, RecordSet};
 use holdfast_types::name::DnsName;
-use holdfast_types::spec::{RecordData, Zone};
+use holdfast_types::spec::{Record, RecordData, Zone};
 
 use crate::ZoneState;
 use crate::store::index::zone_records::{ZoneRecords, server_addresses};
@@ -20,6 +20,7 @@ use crate::view::Dynamic;
 pub(super) fn static_names(
     zone: &Zone,
     dynamic: &Dynamic,
+    derived: impl Iterator<Item = Record>,
     of_service: impl Fn(&DnsName) -> bool,
 ) -> Vec<(DnsName, NameAnswers)> {
     let mut names: BTreeMap<DnsName, Vec<RecordSet>> = BTreeMap::new();
@@ -31,6 +32,9 @@ pub(super) fn static_names(
         for address in &server.addresses {
             add(sets, zone.ttl, RecordData::from(*address));
         }
+    }
+    for record in derived {
+        add(names.entry(record.name).or_default(), record.ttl, record.data);
     }
     names
         .into_iter()
@@ -53,6 +57,9 @@ pub(super) fn answers_at(
     }
     for data in server_addresses(zone, &name) {
         add(&mut sets, zone.ttl, data);
+    }
+    for record in state.derived_records().filter(|record| record.name == name) {
+        add(&mut sets, record.ttl, record.data);
     }
     (!sets.is_empty()).then(|| (name, NameAnswers::of_zone(sets.into())))
 }

@@ -67,13 +67,17 @@ impl State {
     fn standing<'a>(&'a self, zone: &'a Zone, name: &DnsName) -> Vec<Cow<'a, RecordData>> {
         let declared = self.index.records.declared(zone, name);
         let records = declared.chain(self.dynamic_at(zone, name));
-        let servers = zone.name_servers.iter().filter(|_| *name == zone.name);
+        let state = self.data.zones.get(&zone.name);
+        let members = state.into_iter().flat_map(|state| &state.member_servers);
+        let derived = state.into_iter().flat_map(|state| state.derived_records());
+        let derived = derived.filter(|record| record.name == *name).map(|record| record.data);
+        let servers = zone.name_servers.iter().chain(members).filter(|_| *name == zone.name);
         let servers = servers.map(|server| RecordData::Ns(server.name.clone()));
         let served = match self.index.names.get(name) {
             Some(id) => records_of_service(&self.data, id, name),
             _ => Vec::new(),
         };
-        let made = servers.chain(server_addresses(zone, name)).chain(served);
+        let made = servers.chain(server_addresses(zone, name)).chain(derived).chain(served);
         records.map(|record| Cow::Borrowed(&record.data)).chain(made.map(Cow::Owned)).collect()
     }
 }

@@ -65,7 +65,7 @@ impl ZoneFile {
     /// Errors: the SOA is missing, or the zone is invalid; with the lines at fault.
     pub fn into_valid_zone(self, apex: &DnsName) -> Result<(Zone, Vec<String>), String> {
         let (located, notes) = self.located(apex)?;
-        match located.zone.validate() {
+        match located.zone.require_name_servers().and_then(|()| located.zone.validate()) {
             Ok(()) => Ok((located.zone, notes)),
             Err(error) => Err(located.explained(&error)),
         }

@@ -413,6 +413,11 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
                 let roles = holdfast_state::cluster::agent_roles::AgentRoles { voter, prober, dns };
                 Command::DeclareRoles { agent: AgentId(agent), roles }
             }),
+            (any::<u64>(), vec(any::<IpAddr>(), 0..3))
+                .prop_map(|(agent, addresses)| {
+                    Command::DeclareDnsAddresses { agent: AgentId(agent), addresses }
+                })
+                .boxed(),
             custody::custody_command().boxed(),
             prop_oneof![custody::heritage_command(), approvals::approval_command()].boxed(),
             ownership::ownership_command().boxed(),

@@ -16,12 +16,21 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
     client.begin_again();
     let mut all = Vec::new();
     for zone in zones(client).await {
+        if zone.follows_members() {
+            all.push(format!(
+                "delete the NS and glue records of {} in the parent of zone {zone}; to list \
+                 those that remain: holdfast zone name-servers {zone}",
+                member.name,
+                zone = zone.name
+            ));
+        }
         let own = zone.name_servers.iter().filter(|server| is_member(&zone, server, member));
         all.extend(own.map(|server| {
             format!(
                 "{server} is still a name server of zone {zone}; unless another host takes its \
                  place, delete its NS and glue records in the parent zone, and remove it from \
-                 name_servers: holdfast edit zone {zone}",
+                 name_servers: holdfast edit zone {zone}, or for all later changes too: \
+                 holdfast zone name-servers {zone} --follow-members",
                 server = server.name,
                 zone = zone.name
             )

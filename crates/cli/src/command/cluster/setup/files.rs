@@ -177,6 +177,10 @@ impl<'a> Files<'a> {
         set(&mut config, "node", "name", host.name.as_str());
         set(&mut config, "node", "region", host.region.as_str());
         set(&mut config, "node", "data_dir", absolute(&args.data_dir)?);
+        if !args.public_address.is_empty() {
+            let public: Vec<String> = args.public_address.iter().map(ToString::to_string).collect();
+            set(&mut config, "node", "public_addresses", public);
+        }
         set(&mut config, "listen", "peer", host.peer.to_string());
         set(&mut config, "listen", "api", host.api.to_string());
         if !args.dns.is_empty() {

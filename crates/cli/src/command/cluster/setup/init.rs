@@ -60,7 +60,7 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     }
     let zones = match &args.zone {
         Some(name) => {
-            vec![zone::create(&client, name, &host.name, zone::glue(&args.host, &config)).await?]
+            vec![zone::create(&client, name).await?]
         }
         None => zone::serve(&client, &seen.members, &host.name, &[]).await?.0,
     };

@@ -18,6 +18,7 @@ use super::{Applied, Condition, client_for, exported, region_with};
 use crate::client::{Client, registry, rpc};
 use crate::command::monitoring::label_values::matchers_of;
 use crate::command::resources::drift;
+use crate::command::zones::zone::name_servers;
 use crate::failure::Failure;
 use crate::groups::GroupAdvice as _;
 use crate::manifest::Manifest;
@@ -256,6 +257,7 @@ async fn zone_alone(
             .iter()
             .map(|one| client.told().aim(&lints::missing_key(&zone.name, one)))
             .chain(lints::emptied(zone, answer.records_before as usize))
+            .chain(name_servers::removal(zone, &answer.removed_name_servers))
             .chain(lints::of_zone(zone))
             .chain(drift::warning(client, answer.index))
             .collect(),

@@ -20,6 +20,7 @@ use holdfast_types::zone::presentation::{
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
+use super::name_servers;
 use crate::command::resources::{apply, export, history};
 use crate::command::zones::zone;
 use crate::exit::Exit;
@@ -78,7 +79,12 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
     let mut zone = read_and_note(&args.file, args.zone.as_ref())?;
     let client = args.note.on(session.client()?).await?;
     if let Some(stored) = existing(zone::get(&client, zone.name.as_str(), false).await)? {
+        let served = name_servers::served(&stored)?;
         let stored: Zone = export::decode("zone", stored.zone)?;
+        // The import of an export must not freeze the list.
+        if stored.follows_members() && name_servers::are_same(&served, &zone) {
+            zone.name_servers.clear();
+        }
         zone = Zone {
             soa: zone.soa,
             name_servers: zone.name_servers,
@@ -99,7 +105,7 @@ pub(crate) async fn diff(args: &DiffArgs, session: &Session) -> Outcome {
         Some(stored) => {
             let next = next_serial(stored.serial, zone.soa.serial);
             let serial = stored.serial;
-            let stored = export::decode::<Zone>("zone", stored.zone)?;
+            let stored = name_servers::served(&stored)?;
             differences(Some((&stored, serial)), &zone, next)
         }
         None => {
@@ -229,6 +235,7 @@ fn of_route53(entries: &str, apex: &DnsName) -> Result<(Zone, Vec<String>), Stri
         format!("{entry}: {}", fault.problem)
     })?;
     let (zone, notes) = file.into_zone(apex)?;
+    zone.require_name_servers().map_err(|error| error.with_remedy())?;
     zone.validate().map_err(|error| error.with_remedy())?;
     Ok((zone, notes))
 }
@@ -241,7 +248,7 @@ pub(crate) async fn export(args: &ExportArgs, session: &Session) -> Result<(), F
 
 /// Errors: the zone's records are not declared here.
 fn master_file(answer: pb::GetZoneResponse) -> Result<String, Failure> {
-    let mut zone: Zone = export::decode("zone", answer.zone)?;
+    let mut zone = name_servers::served(&answer)?;
     if zone.primaries.is_some() {
         let name = &zone.name;
         let why = format!(
