@@ -15,6 +15,7 @@ mod evidence;
 mod expiry;
 mod guardrails;
 mod indicators;
+mod name_servers;
 mod new_endpoints;
 mod offline;
 mod owners;
@@ -165,6 +166,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let listed = zone::list(&client.apart(), true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));
+    findings.extend(name_servers::judge(&survey, &zones).await);
     findings.extend(owners::judge(&source.apart()).await);
     findings.extend(access::judge(&mut session.client()?).await);
     findings.extend(checks::clocks(&survey, now.0));
