@@ -230,3 +230,5 @@ pub const NEW_NAMES_INHERIT: u32 = 19;
 /// The pipeline decides from override records; traffic commands are atomic, evacuations are
 /// stored, and overrides and health follow a rename.
 pub const OVERRIDE_RECORDS: u32 = 19;
+/// The first join from a third region turns on `evacuate_by_others`.
+pub const THIRD_REGION_DEFAULTS: u32 = 19;

@@ -30,7 +30,7 @@ use alloc::vec::Vec;
 use holdfast_ops::alert::{Alert, AlertKey};
 use holdfast_ops::resource::ResourceKind;
 use holdfast_types::id::{AgentId, CallId, Epoch, GroupId, RunId, ServiceId};
-use holdfast_types::logic_version::OUTAGE_PAGES;
+use holdfast_types::logic_version::{OUTAGE_PAGES, THIRD_REGION_DEFAULTS};
 use holdfast_types::name::DnsName;
 use holdfast_types::time::Timestamp;
 
@@ -113,7 +113,11 @@ impl State {
         let index = order.index.max(backup.index.saturating_add(1));
         let at = order.at.max(backup.at);
         skip_serials(&mut backup, index, at);
+        let had_three =
+            backup.membership.had_three_regions || backup.membership.regions().len() >= 3;
         backup.membership = succeed(&backup.membership, members, at);
+        backup.membership.had_three_regions |=
+            had_three && order.logic_version >= THIRD_REGION_DEFAULTS;
         forget_observers(&mut backup, index);
         (backup.generation, backup.index, backup.at) = (order.backup.generation, index, at);
         (backup.term, backup.warm_up_until) = (None, at + backup.settings.warm_up);

@@ -25,6 +25,7 @@ use core::net::SocketAddr;
 use holdfast_types::id::{AgentId, AgentName, RegionName, RequestId};
 use holdfast_types::logic_version::{
     FORMER_MEMBER_ADDRESSES, FORMER_MEMBER_NAMES, ODD_VOTERS_IN_TWO_REGIONS, SILENT_MEMBER_REMOVAL,
+    THIRD_REGION_DEFAULTS,
 };
 use holdfast_types::spec::SpecError;
 use holdfast_types::time::Timestamp;
@@ -146,6 +147,8 @@ pub struct Membership {
     /// The last [`Membership::FORMER`] former members, so that agents can refuse them with a
     /// reason.
     pub former: BTreeMap<AgentId, Former>,
+    /// `true` if a change has found the members in three regions or more.
+    pub had_three_regions: bool,
 }
 
 /// A former member of the group.
@@ -287,6 +290,11 @@ impl Membership {
         self.members.get(&id).ok_or_else(missing)
     }
 
+    /// Returns the regions of the members.
+    pub(crate) fn regions(&self) -> BTreeSet<&str> {
+        self.members.values().map(|member| member.region.as_str()).collect()
+    }
+
     /// Returns each voter with its region.
     fn votes(&self) -> impl Iterator<Item = (AgentId, &str)> {
         let region = |id: &AgentId| self.members.get(id).map_or("", |member| &member.region);
@@ -307,7 +315,7 @@ impl Membership {
         let before = fullest(self.votes().map(|(_, region)| region)).map_or(0, |(_, most)| most);
         let no_worse = most * self.voters.len() <= before * all;
         // Of an odd number in two regions, one has to have more than the other.
-        let regions: BTreeSet<&str> = self.members.values().map(|m| m.region.as_str()).collect();
+        let regions = self.regions();
         let is_even =
             logic_version >= ODD_VOTERS_IN_TWO_REGIONS && regions.len() == 2 && most * 2 <= all + 1;
         if all == 1 || 2 * most <= all || no_worse || is_even {
@@ -339,6 +347,8 @@ impl Membership {
         logic_version: u32,
     ) -> Option<Requested> {
         let requested = self.requested.take();
+        self.had_three_regions |=
+            logic_version >= THIRD_REGION_DEFAULTS && self.regions().len() >= 3;
         let before = core::mem::replace(&mut self.members, members);
         let voted = core::mem::replace(&mut self.voters, voters);
         self.joint = joint;

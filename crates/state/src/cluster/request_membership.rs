@@ -5,6 +5,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::format;
 
 use holdfast_types::id::AgentId;
+use holdfast_types::logic_version::THIRD_REGION_DEFAULTS;
+use holdfast_types::spec::SettingsChange;
 
 use crate::State;
 use crate::cluster::membership::{Member, MembershipChange, Requested};
@@ -27,6 +29,10 @@ impl State {
         }
         self.check_no_drill(change)?;
         self.check_may_vote(change)?;
+        if self.joins_from_third_region(change) {
+            let safer = SettingsChange { evacuate_by_others: Some(true), ..Default::default() };
+            self.change_settings(work, &safer)?;
+        }
         let requested = Requested {
             index: work.index,
             request_id: work.entry.request_id,
@@ -83,6 +89,17 @@ impl State {
     pub(crate) fn is_silent(&self, id: AgentId) -> bool {
         let known = self.data.agents.get(&id);
         known.is_some_and(|known| known.reports() && known.agent.heard.is_none())
+    }
+
+    /// Returns `true` if a host with a join token gives the cluster three regions for the first time.
+    fn joins_from_third_region(&self, change: &MembershipChange) -> bool {
+        let MembershipChange::Add { member, .. } = change else { return false };
+        let regions = self.data.membership.regions();
+        self.data.logic_version >= THIRD_REGION_DEFAULTS
+            && self.data.credentials.tokens.contains_key(&member.name)
+            && !self.data.membership.had_three_regions
+            && regions.len() == 2
+            && !regions.contains(member.region.as_str())
     }
 
     fn leads_already(&self, change: &MembershipChange) -> bool {

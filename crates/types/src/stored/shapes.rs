@@ -437,7 +437,7 @@ const SHAPES: &[Shape] = shapes! {
     Maintenance { matchers effects reason start duration repeat except public @9 }
     Match [ Network Continent Country Subdivision Asn ]
     Member { name region peer_address api_address directory }
-    Membership { members voters joint retired retired_through requested former @2 }
+    Membership { members voters joint retired retired_through requested former @2 had_three_regions @19 }
     MembershipChange [ Add { id member } Promote Remove TransferLeadership Update @2 { id peer_address api_address } ]
     Metadata { labels annotations }
     Mode [ Enforce Observe Approve @13 Manual @13 ]

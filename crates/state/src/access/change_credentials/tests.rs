@@ -254,6 +254,34 @@ impl World {
 }
 
 #[test]
+fn only_the_first_join_from_a_third_region_turns_on_evacuate_by_others() {
+    let join = |world: &mut World, number: u8, region: &str| {
+        world.invite(number, number).expect("possible");
+        let id = AgentId(number.into());
+        let member = Member { region: region.into(), ..member(number) };
+        let add = MembershipChange::Add { id, member: member.clone() };
+        world.apply(Actor::system(), Command::RequestMembership(add)).expect("possible");
+        let mut all = world.state.snapshot().membership.members.clone();
+        all.insert(id, member);
+        world.state.take_membership(world.state.index() + 1, all, [AgentId(1)].into(), false);
+        world.state.snapshot().settings.evacuate_by_others
+    };
+    let mut world = World::new();
+    assert!(!join(&mut world, 2, "us"));
+    assert!(!join(&mut world, 3, "us"));
+    assert!(join(&mut world, 4, "ap"));
+
+    let off = holdfast_types::spec::SettingsChange {
+        evacuate_by_others: Some(false),
+        ..Default::default()
+    };
+    world.apply(Actor::system(), Command::ChangeSettings(off)).expect("possible");
+    world.members(&[1]);
+    assert!(!join(&mut world, 5, "us"));
+    assert!(!join(&mut world, 6, "ap"), "replacing hosts keeps the operator's choice");
+}
+
+#[test]
 fn a_reusable_token_admits_as_many_hosts_as_it_has_uses_and_takes_over_no_name() {
     let mut world = World::new();
     for uses in [0, ReusableToken::MOST_USES + 1] {

@@ -99,6 +99,7 @@ impl Convert for Membership {
             retired_through: self.retired_through,
             requested: self.requested.as_ref().map(Convert::to_proto),
             former: self.former.iter().map(former).collect(),
+            had_three_regions: self.had_three_regions,
         }
     }
 
@@ -112,6 +113,7 @@ impl Convert for Membership {
             retired_through: proto.retired_through,
             requested: optional("requested", proto.requested)?,
             former: proto.former.into_iter().map(from_former).collect(),
+            had_three_regions: proto.had_three_regions,
         })
     }
 }
