@@ -9,7 +9,9 @@ pub(crate) mod routing;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_failover::answers::Answers;
-use holdfast_state::regions::registry::{GLOBAL_NAME, RegionChange, RegionGroup, ZoneMove};
+use holdfast_state::regions::registry::{
+    FUTURE_GROUP, GLOBAL_NAME, RegionChange, RegionGroup, ZoneMove,
+};
 use holdfast_state::{Command, Rejection, View};
 use holdfast_types::{AgentId, DnsName, GroupId, RegionName};
 use holdfast_wire::pb::v1 as pb;
@@ -180,7 +182,7 @@ impl RegionService for Regions {
         let pb::TransferZoneRequest { request_id, zone, to, dry_run, reclaim, .. } = &call.body;
         let apex: DnsName = named("zone", zone)?;
         let view = self.0.agreed(call.within).await?;
-        let to = receiver(&view, &apex, to)?;
+        let to = if *dry_run && to.is_empty() { FUTURE_GROUP } else { receiver(&view, &apex, to)? };
         if *reclaim && (*dry_run || to != GroupId::GLOBAL) {
             let problem = "it needs `to` to be `global`, and has no dry run";
             return Err(Refusal::field("reclaim", problem).into());

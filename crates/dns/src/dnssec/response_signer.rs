@@ -21,7 +21,7 @@ use super::message::{Parsed, Record, Section, push_fixed, push_owner};
 use super::name::{core_name, parent, upwards};
 use super::signatures::Signatures;
 use super::zone::{Signed, Signers, SigningStatus};
-use crate::base::limits::{HEADER, TC};
+use crate::base::limits::{AA, HEADER, TC};
 use crate::base::record::seconds;
 
 /// The most records of a set whose data are collected without an allocation.
@@ -149,7 +149,8 @@ impl ResponseSigner {
     }
 }
 
-/// Tells whether an answer may hold records of another zone: after a CNAME or DNAME, or for a DS.
+/// Tells whether an answer may hold records of another zone: after a CNAME or DNAME, for a DS, or
+/// in a referral.
 fn leads_out(reply: &[u8], name_end: usize) -> bool {
     let kind = |at: usize| reply.get(at..at + 2).map(|kind| u16::from_be_bytes([kind[0], kind[1]]));
     // The first owner is a pointer into the question, or is written out: then it is above it, and begins a DNAME.
@@ -157,7 +158,8 @@ fn leads_out(reply: &[u8], name_end: usize) -> bool {
     let renamed = reply.get(first).is_some_and(|length| *length < 0xc0);
     let answered = reply[6..8] != [0, 0];
     let renamed = renamed || matches!(kind(first + 2), Some(CNAME | DNAME));
-    kind(name_end) == Some(DS) || answered && renamed
+    let is_referral = reply[2] & AA == 0 && reply[8..10] != [0, 0];
+    kind(name_end) == Some(DS) || answered && renamed || is_referral
 }
 
 /// A part of a reply, or the reason why the reply cannot be signed.
@@ -267,7 +269,7 @@ impl<'a> Writer<'a> {
         let owner = self.parsed.owner(record);
         record.section == Section::Authority
             && record.kind == NS
-            && matches!(self.zone_of(owner, NS), Ok(Some(zone)) if *zone.signer.apex != *owner)
+            && matches!(self.zone_of(owner, DS), Ok(Some(_)))
     }
 
     /// Tells whether a record is the CNAME that follows from a DNAME of the same answer.
@@ -316,7 +318,8 @@ impl<'a> Writer<'a> {
         let first = &set[0];
         let owner = self.parsed.owner(first);
         let Some(zone) = self.zone_of(owner, first.kind)? else { return Ok(Proofs::new()) };
-        let cut = first.kind == NS && *zone.signer.apex != *owner;
+        let cut = first.kind == NS
+            && (first.section == Section::Authority || *zone.signer.apex != *owner);
         if cut || self.is_synthesized(first) {
             return Ok(Proofs::new());
         }

@@ -36,6 +36,7 @@ use crate::reply::client::{Need, QueryOrigin};
 use crate::reply::cookie::Cookies;
 use crate::reply::geo::Geo;
 use crate::reply::question::question_end;
+use crate::reply::referral;
 use crate::reply::reply_opt::{ExtendedError, Remarks};
 use crate::reply::streams::{Messages, Streams};
 use crate::view::publish::Published;
@@ -299,12 +300,16 @@ impl Handler {
         let need = Need { subnet: zone.is_some_and(|zone| zone.zone.client_subnet), place: true };
         let asker = self.asker(request.src().ip(), self.context.subnet);
         let client = asker.client(self.next_turn(), need);
-        let mut decided =
-            answer::answer(published.answers(), &asked, Kind(query.query_type().into()), &client);
+        let kind = Kind(query.query_type().into());
+        let mut decided = answer::answer(published.answers(), &asked, kind, &client);
         if !decided.leased.iter().all(|name| published.holds_at(&name.to_wire(), decided.lease)) {
-            let refusal = Decision::bare(metadata, ResponseCode::ServFail);
-            let zone = zone.map(|zone| zone.zone.name.clone());
-            return Decision { zone, ..refusal.because(ExtendedError::NoLease) };
+            let Some(referral) = referral::to_region(published, &decided, &asked, kind, &client)
+            else {
+                let refusal = Decision::bare(metadata, ResponseCode::ServFail);
+                let zone = zone.map(|zone| zone.zone.name.clone());
+                return Decision { zone, ..refusal.because(ExtendedError::NoLease) };
+            };
+            decided = referral;
         }
         let whole = trim(&mut decided, &asked, self.room(request));
         let name = Name::from(query.name());

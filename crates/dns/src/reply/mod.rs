@@ -12,6 +12,7 @@ mod prefetch;
 pub(crate) mod query_log;
 pub(crate) mod question;
 pub(crate) mod rate_limit;
+mod referral;
 pub(crate) mod reply_opt;
 pub(crate) mod respond;
 pub(crate) mod streams;

@@ -259,6 +259,25 @@ fn an_exclusive_name_needs_the_lease_of_its_own_group_on_every_way() {
 }
 
 #[test]
+fn only_an_agent_of_another_region_refers_to_the_holders_of_a_lease() {
+    let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).owner("eu.hf.test", EU, 1);
+    let parent = parent.record("eu.hf.test", RecordData::Ns(name("a1.eu.hf.test")));
+    let parent = parent.record("a1.eu.hf.test", a(9));
+    let child = Of::group(EU, 1).zone("eu.hf.test", 2).owner("eu.hf.test", EU, 1);
+    let child = child.leased("shop.eu.hf.test");
+    let mut inside = Server::of(&[parent.clone(), child.clone()]);
+    assert_eq!(inside.host("shop.eu.hf.test."), Err(ResponseCode::ServFail));
+
+    let mut outside = Server::of(&[parent]);
+    outside.0.lane(EU).0.mark_foreign();
+    child.publish(&outside.0);
+    let reply = outside.ask("shop.eu.hf.test.", RecordType::A);
+    assert!(reply.answers.is_empty() && !reply.metadata.authoritative, "{reply}");
+    assert_eq!(reply.authorities[0].record_type(), RecordType::NS);
+    assert_eq!(reply.additionals[0].record_type(), RecordType::A);
+}
+
+#[test]
 fn a_child_zone_of_another_group_lies_in_its_parent_as_in_one_lane() {
     let ds = RecordData::Ds { key_tag: 1, algorithm: 13, digest_type: 2, digest: [7; 32].into() };
     let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).record("eu.in.hf.test", ds);

@@ -32,6 +32,9 @@ use serde::{Deserialize, Serialize};
 /// Name of the global group for people; no region group can have it.
 pub const GLOBAL_NAME: &str = "global";
 
+/// Stands for the receiver in the dry run of a release to a group that does not exist yet.
+pub const FUTURE_GROUP: GroupId = GroupId(0);
+
 /// Entry of a region group in the register.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RegionGroup {
@@ -236,6 +239,14 @@ impl Ownership {
         }
         let above = core::iter::successors(Some(name.clone()), DnsName::parent);
         above.filter_map(|apex| self.owners.get_key_value(&apex)).max_by_key(|(_, one)| one.epoch)
+    }
+
+    /// Returns `true` if a region group owns a zone at exactly this name, or is about to.
+    pub(crate) fn is_region_apex(&self, name: &DnsName) -> bool {
+        self.releases.contains_key(name)
+            || self
+                .owner_of(name)
+                .is_some_and(|(at, owner)| at == name && owner.group.is_regional())
     }
 
     /// Returns the last owner epoch of an apex that this group knows, or has given out.

@@ -265,6 +265,8 @@ pub struct ZoneState {
     pub serial_lead: u32,
     /// Name servers of a zone that declares none.
     pub member_servers: Vec<holdfast_types::spec::NameServer>,
+    /// NS and glue records of the zones below it that region groups own.
+    pub delegations: Vec<Record>,
 }
 
 impl ZoneState {
@@ -282,12 +284,14 @@ impl ZoneState {
             former_ttls_until: Timestamp(0),
             serial_lead: 0,
             member_servers: Vec::new(),
+            delegations: Vec::new(),
         }
     }
 
     /// Returns the records below the apex that follow from the members.
     pub(crate) fn derived_records(&self) -> impl Iterator<Item = Record> {
-        self.member_servers.iter().flat_map(|server| server.glue(self.zone.ttl))
+        let glue = self.member_servers.iter().flat_map(|server| server.glue(self.zone.ttl));
+        glue.chain(self.delegations.iter().cloned())
     }
 
     /// Returns the SOA's serial, which grows with the log, in serial arithmetic (RFC 1982).

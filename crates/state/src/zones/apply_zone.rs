@@ -61,6 +61,7 @@ impl State {
             }
             state.dynamic = stored.dynamic.clone();
             state.member_servers = stored.member_servers.clone();
+            state.delegations = stored.delegations.clone();
         }
         let replaced =
             stored.map(|stored| (stored.revision, Declaration::Zone(stored.zone.clone())));
@@ -102,7 +103,13 @@ impl State {
         if stored.is_some_and(|stored| *stored.zone == *zone) {
             return Ok((Declared { revision, changed: false }, changes));
         }
-        self.check_declares(&zone.name)?;
+        match self.can_delegate(zone) {
+            true => {
+                self.check_decides(&zone.name)?;
+                self.check_beside_subzones(zone)?;
+            }
+            false => self.check_declares(&zone.name)?,
+        }
         if zone.dnssec.is_none() && stored.is_some_and(|stored| !stored.signing.keys.is_empty()) {
             return Err(Rejection::Signing {
                 problem: alloc::format!(

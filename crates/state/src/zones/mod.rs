@@ -10,5 +10,6 @@ mod name_servers;
 mod patch_zone;
 pub(crate) mod record_diff;
 mod record_zone_copy;
+mod subzones;
 mod tsig_keys;
 mod update_zone;

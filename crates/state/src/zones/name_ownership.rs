@@ -95,7 +95,10 @@ impl State {
                 let field = format!("records[{}]", record.name);
                 Err(Rejection::InvalidSpec(SpecError { field, problem }))
             }
-            RecordData::Alias(target) => self.check_unfrozen(target),
+            RecordData::Alias(target) => {
+                self.check_unfrozen(target)?;
+                self.check_outside_subzones(target)
+            }
             RecordData::Ns(_) | RecordData::Dname(_) => match self.service_in(&record.name) {
                 Some(service) => Err(Rejection::NameInUse {
                     name: record.name.to_string(),
@@ -113,7 +116,7 @@ impl State {
 
     /// Checks that no delegation or DNAME of a zone hides this name, and that the zone's data is
     /// known.
-    fn check_uncovered(&self, name: &DnsName, zone: &DnsName) -> Result<(), Rejection> {
+    pub(super) fn check_uncovered(&self, name: &DnsName, zone: &DnsName) -> Result<(), Rejection> {
         let Some(served) = self.data.zones.get(zone).and_then(ZoneState::served) else {
             let problem = format!(
                 "zone {zone} was not copied from its primaries yet; `holdfast zone get {zone}` says why, and once it is, apply the service again"
@@ -180,6 +183,9 @@ impl State {
         {
             let next_step = format!("choose another name, or delete service {id} first");
             return taken(format!("service {id}"), &next_step);
+        }
+        if matches!(owner, Owner::Service(_)) {
+            self.check_outside_subzones(name)?;
         }
         match &self.owner_of_name(name) {
             Some(Owner::Zone(apex)) if name != apex && self.is_copied(apex) => Ok(()),

@@ -61,10 +61,11 @@ impl State {
         }
         let Some(state) = self.data.zones.get(apex) else { return };
         let servers = self.member_servers(&state.zone);
-        if servers == state.member_servers {
+        let delegations = self.delegations(&state.zone);
+        if servers == state.member_servers && delegations == state.delegations {
             return;
         }
-        if !servers.is_empty() {
+        if !servers.is_empty() && servers != state.member_servers {
             let shown = servers.iter().map(|one| format!("{} {:?}", one.name, one.addresses));
             let shown = shown.collect::<Vec<_>>().join(", ");
             let reason = format!("the name servers of zone {apex} are now {shown}");
@@ -74,6 +75,7 @@ impl State {
         let is_secondary = state.zone.primaries.is_some();
         self.change_zone(apex, |state| {
             state.member_servers = servers;
+            state.delegations = delegations;
             state.touched = work.index;
             names.extend(state.derived_records().map(|one| one.name));
         });
@@ -114,6 +116,7 @@ impl State {
         let stored = self.data.zones.get(&zone.name);
         let is_free = |name: &DnsName| {
             !self.index.names.contains_key(name)
+                && !self.data.ownership.is_region_apex(name)
                 && has_room(zone, stored.map(|state| &state.dynamic), name)
         };
         let agents = self.data.agents.values().map(|one| (&one.agent, &one.dns_addresses));
@@ -134,6 +137,7 @@ impl View {
         }
         let is_free = |name: &DnsName| {
             self.answers.names.get(name).is_none_or(|here| here.service.is_none())
+                && !self.ownership.is_region_apex(name)
                 && has_room(zone, self.dynamic.get(&zone.name), name)
         };
         let agents = self.agents.values();

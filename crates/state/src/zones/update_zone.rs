@@ -182,6 +182,8 @@ impl State {
                     let problem = format!("{server} is a name server of zone {}", zone.name);
                     return refuse(UpdateCode::Refused, problem);
                 }
+                self.check_outside_subzones(name)
+                    .or_else(|taken| refuse(UpdateCode::Refused, format!("{taken}")))?;
                 here.add(*ttl, data);
             }
             Action::RemoveName => {

@@ -724,6 +724,6 @@ const SHAPES: &[Shape] = shapes! {
     ZonePatch { since @2 head @2 splices @2 }
     ZoneRelease { proof parcel since }
     ZoneState { zone revision touched signing copied stale dynamic former_ttls_until serial_lead @2
-        member_servers @19 }
+        member_servers @19 delegations @19 }
     ZoneUpdate { zone key prerequisites changes }
 };

@@ -401,6 +401,7 @@ fn zone(state: &ZoneState) -> pb::ZoneState {
         former_ttls_until_ms: state.former_ttls_until.0,
         serial_lead: state.serial_lead,
         member_servers: list(&state.member_servers),
+        delegations: list(&state.delegations),
     }
 }
 
@@ -415,6 +416,7 @@ fn from_zone(proto: pb::ZoneState) -> Result<(DnsName, ZoneState), DecodeError> 
         former_ttls_until: Timestamp(proto.former_ttls_until_ms),
         serial_lead: proto.serial_lead,
         member_servers: from_list("member_servers", proto.member_servers)?,
+        delegations: from_list("delegations", proto.delegations)?,
         copied: copied.map(Arc::new),
         stale: proto.stale,
         dynamic: from_dynamic(proto.dynamic)?,

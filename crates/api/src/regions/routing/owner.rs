@@ -63,14 +63,12 @@ struct GroupDirectory {
 }
 
 impl GroupDirectory {
-    /// The owner of a name: of two entries for one apex, the later epoch counts.
+    /// The owner of a name: of the entries at and above it, the latest epoch counts.
     fn owner_of(&self, name: &DnsName) -> GroupId {
         let all = || self.views.iter().map(|(_, view)| &view.answers).chain(&self.answers);
-        let entry = successors(Some(name.clone()), DnsName::parent).find_map(|apex| {
-            let entries = all().filter_map(|answers| answers.owners.get(&apex));
-            entries.max_by_key(|entry| entry.epoch).map(|entry| entry.group)
-        });
-        entry.unwrap_or(GroupId::GLOBAL)
+        let entries = successors(Some(name.clone()), DnsName::parent)
+            .flat_map(|apex| all().filter_map(move |answers| answers.owners.get(&apex)));
+        entries.max_by_key(|entry| entry.epoch).map_or(GroupId::GLOBAL, |entry| entry.group)
     }
 
     /// The groups that have an object. A service that moves is in two, and its name decides.

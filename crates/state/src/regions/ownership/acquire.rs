@@ -3,7 +3,7 @@
 //! Both outcomes are committed and final for the proof's epoch. So the old group may act on either.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use holdfast_failover::answers::ZoneOwner;
@@ -23,6 +23,7 @@ use crate::failover::commands::set_override::MAX_OVERRIDES;
 use crate::log::command::{Rejection, Reply};
 use crate::pipeline::ApplyContext;
 use crate::regions::registry::{OwnershipStep, Parcel, ReleaseProof};
+use crate::resources::revision::DeclarationKey;
 use crate::zones::apply_zone::MAX_ZONES;
 
 impl State {
@@ -82,9 +83,15 @@ impl State {
                 "the zone needs logic version {needed}, and the new group has {known}; finish its upgrade"
             ));
         }
-        let content: ParcelContent = stored::decode(&parcel.bytes, needed)
+        let mut content: ParcelContent = stored::decode(&parcel.bytes, needed)
             .ok_or("the new group cannot read the parcel; run one release on all agents")?;
-        if let Some(other) = self.data.zones.keys().find(|other| nest(other, apex)) {
+        if let Some(parent) = self.parent_zone(apex) {
+            if let Some(subzone) = content.zone.take() {
+                self.check_merges(parent, &subzone)?;
+            }
+            let key = DeclarationKey::Zone(apex.clone()).to_string();
+            content.sets.retain(|(name, _)| *name != key);
+        } else if let Some(other) = self.data.zones.keys().find(|other| nest(other, apex)) {
             return Err(format!("the new group has zone {other}, and zones do not nest"));
         }
         self.check_clashes(apex, &content)?;

@@ -52,7 +52,8 @@ impl State {
         let names = self.index.names.range(apex.clone()..);
         let names = names.take_while(|(name, _)| name.is_within(apex));
         let services = names.map(|(_, id)| id.clone());
-        services.filter(|_| self.data.zones.contains_key(apex)).collect()
+        let is_served = self.data.zones.contains_key(apex) || self.parent_zone(apex).is_some();
+        services.filter(|_| is_served).collect()
     }
 
     /// Returns the keys of a zone and of its services.
@@ -106,6 +107,8 @@ impl State {
         if let Some(zone) = content.zone {
             self.unpack_zone(work, zone, content.serial);
         } else {
+            // The services of a subzone join its parent.
+            self.touch_zone(apex, index);
             self.keep_serial(apex, content.serial);
             if content.kept_until > at {
                 self.data.unindexed().deleted_zones.insert(apex.clone(), content.kept_until);

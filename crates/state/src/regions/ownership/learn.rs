@@ -78,7 +78,11 @@ impl State {
         declined: &str,
     ) {
         let was_held = self.data.ownership.owners.get(apex).is_some_and(|owner| owner.held);
-        let held = was_held || self.data.zones.contains_key(apex);
+        let is_merged = self.parent_zone(apex).is_some();
+        if is_merged && !was_held {
+            self.note_lost_zone(apex);
+        }
+        let held = was_held || is_merged || self.data.zones.contains_key(apex);
         self.set_owner(apex, ZoneOwner { group: self.data.group, epoch, held }, declined);
         let skipped = self.skipped_if_unknown();
         let skip = |zone: &mut crate::ZoneState| {

@@ -17,7 +17,9 @@ use super::{nest, refused};
 use crate::State;
 use crate::log::command::{Rejection, Reply};
 use crate::pipeline::ApplyContext;
-use crate::regions::registry::{Ownership, OwnershipStep, Parcel, ReleaseProof, ZoneRelease};
+use crate::regions::registry::{
+    FUTURE_GROUP, Ownership, OwnershipStep, Parcel, ReleaseProof, ZoneRelease,
+};
 
 impl State {
     pub(super) fn release_zone(
@@ -47,6 +49,10 @@ impl State {
 
     /// Checks a release without changing the state, and returns the new owner's epoch.
     pub fn check_release(&self, apex: &DnsName, to: GroupId) -> Result<u64, Rejection> {
+        if to == FUTURE_GROUP {
+            self.check_declares(apex)?;
+            return self.check_untied(apex).map(|()| self.next_owner_epoch(apex, 0));
+        }
         self.judge_release(apex, to).map(|(epoch, _)| epoch)
     }
 
@@ -99,7 +105,9 @@ impl State {
 
     /// Checks that the zone needs nothing that stays behind, and that nothing there needs it.
     fn check_untied(&self, apex: &DnsName) -> Result<(), Rejection> {
-        if let Some(other) = self.data.zones.keys().find(|other| nest(other, apex)) {
+        if let Some(parent) = self.parent_zone(apex) {
+            self.check_vacant(parent, apex)?;
+        } else if let Some(other) = self.data.zones.keys().find(|other| nest(other, apex)) {
             let problem = format!("{apex} overlaps zone {other}, and zones do not nest");
             return refused(problem, format!("move zone {other}, or choose an apex beside it"));
         }

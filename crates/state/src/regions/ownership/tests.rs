@@ -6,6 +6,7 @@ mod moves;
 mod name_servers;
 mod register;
 mod safeguards;
+mod subzones;
 
 use alloc::format;
 use alloc::vec::Vec;

@@ -10,6 +10,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 
@@ -76,7 +77,7 @@ pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failur
         (_, true) => format!("zone {zone} moved to group {to} (owner epoch {})", arrived.epoch),
         (_, false) => format!("zone {zone} belongs to group {to} already"),
     };
-    if !arrived.declared {
+    if !arrived.declared && !(has_moved && to == GLOBAL_NAME) {
         text += "\nit does not exist yet; create it with `holdfast apply -f FILE`";
     }
     session.out.page(&Page::line(json::of(&arrived), text))
@@ -160,14 +161,26 @@ impl Mover<'_> {
         }
     }
 
-    /// Checks that the name does not lie inside a zone.
+    /// Checks that the name lies inside no zone, unless that zone can delegate it.
     fn check_apex(&self, known: &pb::ListRegionGroupsResponse) -> Result<(), Failure> {
         let MoveArgs { zone, to, .. } = self.args;
         let live = known.zones.iter().filter(|one| one.declared || one.owner != GLOBAL_NAME);
-        let mut apexes = live.filter_map(|one| one.zone.parse::<DnsName>().ok());
-        let Some(apex) = apexes.find(|apex| apex != zone && zone.is_within(apex)) else {
-            return Ok(());
-        };
+        let apexes = live.filter_map(|one| Some((one.zone.parse::<DnsName>().ok()?, &one.owner)));
+        let above = apexes.filter(|(apex, _)| apex != zone && zone.is_within(apex));
+        let Some((apex, owner)) = above.max() else { return Ok(()) };
+        if owner == GLOBAL_NAME && known.logic_version >= REGION_SUBZONES {
+            let from = self.entry(known.clone()).owner;
+            if from == GLOBAL_NAME || from == to.as_str() {
+                return Ok(());
+            }
+            if to.as_str() == GLOBAL_NAME {
+                note(&format!("in the global group, the services of {zone} belong to zone {apex}"));
+                return Ok(());
+            }
+            let problem = format!("cannot move {zone} between regions: it lies below zone {apex}");
+            let next = format!("apply its services in a zone of region {to}, or move it to global");
+            return Err(Failure::new(Exit::Blocked, problem).next(next));
+        }
         let problem =
             format!("cannot move {zone}: it is inside zone {apex}, which moves as a whole");
         let next = format!("holdfast zone move {apex} --to {to}, or choose an apex outside it");

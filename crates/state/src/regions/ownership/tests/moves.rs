@@ -133,10 +133,12 @@ fn each_group_declares_only_what_it_owns() {
         refusal(&mut two.global, declare_zone(bare("eu.test"))).contains("belongs to group eu")
     );
     assert!(refusal(&mut two.global, declare_zone(bare("a.eu.test"))).contains("to group eu"));
-    assert!(refusal(&mut two.global, declare_zone(bare("test"))).contains("do not nest"));
+    let above =
+        attempt(&mut two.global, declare_zone(bare("test"))).expect_err("it has a zone below");
+    assert!(above.to_string().contains("do not nest"));
     assert!(refusal(&mut two.region, declare_zone(bare("a.eu.test"))).contains("do not nest"));
-    for nested in ["test", "shop.example.test"] {
-        assert!(refusal(&mut two.global, release(&named(nested), EU)).contains("do not nest"));
+    for (nested, why) in [("test", "do not nest"), ("shop.example.test", "uses the name")] {
+        assert!(refusal(&mut two.global, release(&named(nested), EU)).contains(why));
     }
     apply(&mut two.region, declare_zone(bare("eu.test")));
     two.send(&apex(), EU);

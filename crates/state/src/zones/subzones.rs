@@ -1,0 +1,128 @@
+//! Subzones: zones of region groups that lie below a zone of the global group.
+//!
+//! The parent delegates each to the agents of its region, unless it declares NS records there itself.
+//!
+//! Invariant: zones of one group never nest. So a subzone begins at an unused name, and merges into
+//! its parent when it returns to the global group.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::vec::Vec;
+
+use holdfast_types::logic_version::REGION_SUBZONES;
+use holdfast_types::name::DnsName;
+use holdfast_types::spec::{Kind, Record, RecordData, Zone};
+
+use super::name_servers::choose;
+use crate::log::command::Rejection;
+use crate::view::publish::zone_of;
+use crate::{State, ZoneState};
+
+impl State {
+    /// Returns `true` if region groups may own zones below this one.
+    pub(super) fn can_delegate(&self, zone: &Zone) -> bool {
+        self.data.logic_version >= REGION_SUBZONES
+            && !self.data.group.is_regional()
+            && zone.primaries.is_none()
+    }
+
+    /// Returns the zone above a name that could delegate it.
+    pub(crate) fn parent_zone(&self, name: &DnsName) -> Option<&Zone> {
+        let apex = zone_of(&self.data, &name.parent()?)?;
+        Some(&*self.data.zones.get(&apex)?.zone).filter(|zone| self.can_delegate(zone))
+    }
+
+    fn subzones<'a>(&'a self, zone: &'a Zone) -> impl Iterator<Item = &'a DnsName> {
+        let ownership = &self.data.ownership;
+        let moved = ownership.owners.range(zone.name.clone()..).map(|(apex, _)| apex);
+        let below = moved.take_while(move |apex| apex.is_within(&zone.name));
+        below.filter(move |apex| **apex != zone.name && ownership.is_region_apex(apex))
+    }
+
+    /// Returns the NS and glue records with which a zone delegates its subzones.
+    pub(super) fn delegations(&self, zone: &Zone) -> Vec<Record> {
+        let ownership = &self.data.ownership;
+        let mut records = Vec::new();
+        for apex in
+            self.subzones(zone).filter(|apex| self.can_delegate(zone) && !declares_cut(zone, apex))
+        {
+            let group = ownership.owners.get(apex).and_then(|owner| ownership.group(owner.group));
+            let Some(group) = group else { continue };
+            let agents = self.data.agents.values().filter(|one| one.agent.region == group.region);
+            let agents = agents.map(|one| (&one.agent, &one.dns_addresses));
+            for server in choose(apex, agents, |name| !self.index.names.contains_key(name)) {
+                records.extend(server.glue(zone.ttl));
+                let data = RecordData::Ns(server.name);
+                records.push(Record { name: apex.clone(), ttl: zone.ttl, data });
+            }
+        }
+        records
+    }
+
+    /// Checks that a subzone hides no record of a declaration, and that none hides a subzone.
+    pub(super) fn check_beside_subzones(&self, zone: &Zone) -> Result<(), Rejection> {
+        // Validation allows only DS and glue records at a declared delegation.
+        for apex in self.subzones(zone).filter(|apex| !declares_cut(zone, apex)) {
+            let conflicts = |record: &&Record| {
+                let cuts = matches!(record.data.kind(), Kind::NS | Kind::DNAME);
+                record.name.is_within(apex) || cuts && apex.is_within(&record.name)
+            };
+            if let Some(record) = zone.records.iter().find(conflicts) {
+                return Err(taken(&record.name, apex));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that a name lies in no subzone.
+    pub(super) fn check_outside_subzones(&self, name: &DnsName) -> Result<(), Rejection> {
+        let ownership = &self.data.ownership;
+        let moving = ownership.release_of(name).map(|release| &release.proof.apex);
+        let apex = moving.or_else(|| ownership.owner_of(name).map(|(apex, _)| apex));
+        match apex.filter(|apex| ownership.is_region_apex(apex) && self.parent_zone(apex).is_some())
+        {
+            Some(apex) => Err(taken(name, apex)),
+            None => Ok(()),
+        }
+    }
+
+    /// Checks that a parent has nothing at or below the apex of a subzone.
+    pub(crate) fn check_vacant(&self, parent: &Zone, apex: &DnsName) -> Result<(), Rejection> {
+        self.check_unfrozen(&parent.name)?;
+        if let Some(name) = self.owned_names_within(parent, apex).next() {
+            let parent = &parent.name;
+            return Err(Rejection::Ownership {
+                problem: format!("{apex} is inside zone {parent}, which uses the name {name}"),
+                next_step: format!("choose an unused name, free that one, or move all of {parent}"),
+            });
+        }
+        self.check_uncovered(apex, &parent.name)
+    }
+
+    /// Checks that a returning subzone has nothing but services, which its parent can take.
+    pub(crate) fn check_merges(&self, parent: &Zone, subzone: &ZoneState) -> Result<(), String> {
+        let zone = &*subzone.zone;
+        let plain =
+            Zone::new(zone.name.clone(), zone.soa.clone(), zone.name_servers.clone(), zone.ttl);
+        if *zone != plain || !subzone.dynamic.is_empty() {
+            return Err(format!(
+                "only its services can merge into zone {}; first remove its records and its dnssec, \
+                 transfer, updates, primaries and client_subnet settings",
+                parent.name
+            ));
+        }
+        self.check_vacant(parent, &zone.name).map_err(|refusal| refusal.to_string())
+    }
+}
+
+fn declares_cut(zone: &Zone, name: &DnsName) -> bool {
+    zone.records.iter().any(|record| record.data.kind() == Kind::NS && record.name == *name)
+}
+
+fn taken(name: &DnsName, subzone: &DnsName) -> Rejection {
+    Rejection::NameInUse {
+        name: name.to_string(),
+        owner: format!("zone {subzone} of a region group"),
+        next_step: format!("declare it in zone {subzone}, and refer to it with a CNAME"),
+    }
+}
