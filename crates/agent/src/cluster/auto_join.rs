@@ -3,6 +3,8 @@
 //! It adds each as a learner, gives it a vote if its token says so, and ends the token. All that is
 //! left to do follows from the state, so the next leader goes on. The rules for members judge each
 //! step; a refusal that lasts ends the token with its reason.
+//!
+//! A vote that placement forbids waits while more voters are expected, so hosts can join in any order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +13,7 @@ use futures_util::future::join_all;
 use holdfast_consensus::{Group, Member};
 use holdfast_state::access::credentials::{CredentialChange, JoinToken};
 use holdfast_state::cluster::membership::{self, MembershipChange};
-use holdfast_state::{Actor, Command};
+use holdfast_state::{Actor, Command, Snapshot};
 use holdfast_types::hash::Hash;
 use tokio::time::sleep;
 
@@ -68,6 +70,12 @@ async fn next_step<'a>(
     if member.is_some_and(|member| member.voter || !token.invitation.voter) {
         return Some((token, None));
     }
+    if group.read_newest(|state| state.snapshot().membership.is_former(id)) {
+        return Some((token, None));
+    }
+    if group.read_newest(|state| awaits_other_regions(state.snapshot(), token)) {
+        return None;
+    }
     if let Some(member) = member {
         // Whether it keeps up is judged with the change.
         let answers = member.acknowledged_ago.is_some_and(|ago| ago < LOOK_EVERY * 4);
@@ -83,6 +91,17 @@ async fn next_step<'a>(
     let directory = group.directory_of(&new, PATIENCE).await.ok()?;
     let member = membership::Member { directory, ..invited.clone() };
     Some((token, Some(MembershipChange::Add { id, member })))
+}
+
+/// Whether placement forbids a member's vote, and hosts that are still to join may change that.
+fn awaits_other_regions(state: &Snapshot, token: &JoinToken) -> bool {
+    let is_forbidden = |one: &JoinToken| state.membership.forbids_vote(one.id, state.logic_version);
+    let is_coming =
+        |one: &JoinToken| one.claim.is_some() && one.invitation.voter && !is_forbidden(one);
+    let known = &state.credentials;
+    is_forbidden(token)
+        && (known.reusable.as_ref().is_some_and(|open| open.voter)
+            || known.tokens.values().any(is_coming))
 }
 
 /// Proposes a change. Returns the refusal, if the group has refused it.

@@ -235,6 +235,14 @@ impl Membership {
         }
     }
 
+    /// Returns `true` if the placement rule forbids a vote for this member now.
+    pub fn forbids_vote(&self, id: AgentId, logic_version: u32) -> bool {
+        self.members.get(&id).is_some_and(|member| {
+            let votes = self.votes().chain([(id, member.region.as_str())]);
+            self.check_placement(votes.collect(), logic_version).is_err()
+        })
+    }
+
     /// Returns `true` if this id belonged to a member that was removed.
     pub fn is_former(&self, id: AgentId) -> bool {
         id.0 <= self.retired_through || self.retired.contains(&id)

@@ -4,6 +4,8 @@ use std::io::Read as _;
 use std::time::Duration;
 
 use holdfast_state::cluster::agent_roles::AgentRoles;
+use holdfast_state::cluster::membership::{Member, Membership};
+use holdfast_types::AgentId;
 use holdfast_types::hash::Hash;
 use holdfast_wire::ca::{self, Authority};
 use holdfast_wire::pb::internal::v1::{Enrollment, JoinGrant};
@@ -76,7 +78,8 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     }
     let no_vote = (!votes && files.path(files::CA_KEY).exists()).then(|| {
         format!(
-            "it has no vote yet; `holdfast cluster promote {}` gives it one or says why not",
+            "it has no vote yet; it gets one once enough hosts of other regions have used this \
+             token, or else `holdfast cluster promote {}` gives it one or says why not",
             host.name
         )
     });
@@ -237,7 +240,7 @@ fn address_holder(problem: &str) -> Option<&str> {
     problem.split_once(" is an address of ")?.1.split(' ').next()
 }
 
-/// Waits until the leader has closed this agent's one-time token, with or without a vote.
+/// Waits until the leader has closed this agent's one-time token, or placement forbids its vote.
 async fn settled(client: &Client, name: &str) -> Result<pb::GetClusterResponse, Failure> {
     let until = Instant::now() + PROMOTION;
     // The new agent is a member before it has applied the log, and until then it lists no token.
@@ -248,9 +251,23 @@ async fn settled(client: &Client, name: &str) -> Result<pb::GetClusterResponse, 
         let is_closed = known.await.is_ok_and(|known| {
             known.index >= opened_by && known.tokens.iter().all(|one| one.name != name)
         });
-        if is_closed || Instant::now() >= until {
-            return leader_view(client).await;
+        let seen = leader_view(&client.apart()).await?;
+        if is_closed || is_vote_forbidden(&seen, name) || Instant::now() >= until {
+            return Ok(seen);
         }
         sleep(super::POLL_EVERY).await;
     }
+}
+
+fn is_vote_forbidden(seen: &pb::GetClusterResponse, name: &str) -> bool {
+    let mut membership = Membership::default();
+    for pb::Member { id, name, region, peer_address, api_address, voter, .. } in
+        seen.members.clone()
+    {
+        let member = Member { name, region, peer_address, api_address, directory: 0 };
+        membership.members.insert(AgentId(id), member);
+        membership.voters.extend(voter.then_some(AgentId(id)));
+    }
+    let own = seen.members.iter().find(|member| member.name == name);
+    own.is_some_and(|own| membership.forbids_vote(AgentId(own.id), seen.logic_version))
 }
