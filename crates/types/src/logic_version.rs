@@ -230,6 +230,8 @@ pub const NEW_NAMES_INHERIT: u32 = 19;
 /// The pipeline decides from override records; traffic commands are atomic, evacuations are
 /// stored, and overrides and health follow a rename.
 pub const OVERRIDE_RECORDS: u32 = 19;
+/// A removal is refused if it would take the quorum of a region group.
+pub const REGION_QUORUM_GUARD: u32 = 19;
 /// A region group can own a zone below one of the global group, which delegates it.
 pub const REGION_SUBZONES: u32 = 19;
 /// The first join from a third region turns on `evacuate_by_others`.

@@ -64,3 +64,25 @@ fn a_restored_group_gives_out_no_id_of_the_lost_one() {
     let [first, second] = [&mut lost, &mut restored].map(|state| attempt(state, add("us")));
     assert!(first.is_ok() && second.is_ok() && first != second, "{first:?} {second:?}");
 }
+
+#[test]
+fn a_working_voter_stays_while_its_regions_quorum_depends_on_it() {
+    let mut state = Two::new().global;
+    seat(&mut state, &[(1, "eu"), (2, "us"), (3, "eu"), (4, "eu")]);
+    state.data.unindexed().membership.voters = [AgentId(2)].into();
+    for id in [3, 4] {
+        name_servers::serve(&mut state, id.into(), "eu", id);
+    }
+    state.ownership().voters.insert(named("eu"), [1, 3, 4].map(AgentId).into());
+    let remove = |id| {
+        Command::RequestMembership(crate::cluster::membership::MembershipChange::Remove(AgentId(
+            id,
+        )))
+    };
+    apply(&mut state, remove(3));
+
+    state.data.unindexed().agents.get_mut(&AgentId(4)).expect("admitted").boot = Some(BootId(1));
+    let refused = attempt(&mut state, remove(3)).expect_err("a4 is silent");
+    assert!(refused.to_string().contains("because a4 does not respond"), "{refused}");
+    apply(&mut state, remove(4));
+}
