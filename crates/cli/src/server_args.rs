@@ -30,6 +30,9 @@ pub struct InitArgs {
     /// Create this DNS zone, with each agent as one of its name servers.
     #[arg(long, value_name = "NAME")]
     pub zone: Option<DnsName>,
+    /// Number of hosts that the cluster will have; the token admits all but this one.
+    #[arg(long, default_value_t = 3, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(2..=33))]
+    pub hosts: u32,
     /// Name of the cluster [default: holdfast].
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,

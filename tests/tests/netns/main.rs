@@ -53,6 +53,7 @@ mod orders;
 mod packages;
 mod panics;
 mod peers;
+mod per_region;
 mod placements;
 mod plans;
 mod policies;

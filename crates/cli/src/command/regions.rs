@@ -2,15 +2,16 @@
 
 mod groups;
 mod open_alerts;
+mod own_zone;
 mod rebuild;
 mod register;
 mod uncovered;
 
 use futures_util::FutureExt as _;
-use holdfast_types::{RegionName, ResourceName};
+use holdfast_types::{DnsName, RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
-pub(crate) use self::groups::check_may_leave;
+pub(crate) use self::groups::{await_member, check_may_leave};
 use super::recovery::plan::{StartArgs, evacuate};
 use crate::session::{Outcome, Session};
 
@@ -23,6 +24,9 @@ pub(crate) enum Args {
     Add {
         /// Region name. Agents must already be running in it.
         region: RegionName,
+        /// Give the group this zone, which is created if necessary. It may lie below a global zone.
+        #[arg(long, value_name = "NAME")]
+        zone: Option<DnsName>,
     },
     /// Move a region's zones to the global group and remove the region's group.
     Remove(groups::RemoveArgs),
@@ -60,7 +64,9 @@ pub(crate) struct RegionArgs {
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let (args, to, back) = match args {
         Args::List => return groups::list(session).boxed_local().await,
-        Args::Add { region } => return groups::add(&region, session).boxed_local().await,
+        Args::Add { region, zone } => {
+            return groups::add(&region, zone.as_ref(), session).boxed_local().await;
+        }
         Args::Remove(args) => return groups::remove(&args, session).boxed_local().await,
         Args::Rebuild(args) => return rebuild::run(&args, session).boxed_local().await,
         Args::Evacuate(EvacuateArgs { common, to }) => (common, to, false),

@@ -5,13 +5,13 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use holdfast_state::regions::registry::GLOBAL_NAME;
-use holdfast_types::RegionName;
+use holdfast_state::regions::registry::{GLOBAL_NAME, RegionGroup};
+use holdfast_types::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use super::open_alerts;
 use super::register::{self, Register};
+use super::{open_alerts, own_zone};
 use crate::client::Client;
 use crate::command::zones::zone::migration;
 use crate::exit::Exit;
@@ -23,7 +23,7 @@ use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
 
 /// The time in which a group has to elect a leader, and to take its region's agents in.
-const FORMING: Duration = Duration::from_secs(60);
+pub(super) const FORMING: Duration = Duration::from_secs(60);
 /// With fewer voters, a group ends with the loss of one.
 const ENOUGH_VOTERS: usize = 3;
 
@@ -85,8 +85,9 @@ fn leader(seen: &pb::GetClusterResponse) -> Option<&str> {
 }
 
 /// Gives a region its group, and waits until that decides.
-pub(super) async fn add(region: &RegionName, session: &Session) -> Outcome {
-    let (client, region) = (session.client()?.in_group(GLOBAL_NAME), region.as_str());
+pub(super) async fn add(name: &RegionName, zone: Option<&DnsName>, session: &Session) -> Outcome {
+    let client = session.client()?.in_group(GLOBAL_NAME);
+    let region = name.as_str();
     let register = Register::read(&client, pb::Consistency::Linearizable).await?;
     let members = register.members_of(region);
     if members.is_empty() {
@@ -95,11 +96,24 @@ pub(super) async fn add(region: &RegionName, session: &Session) -> Outcome {
         return Err(Failure::error(what).next(register::let_agents_join(region, "add")));
     }
     let names = register::names(&members).join(", ");
-    session.confirm(&format!("create a group for region {region} with {names}"))?;
+    let mut question = format!("create a group for region {region} with {names}");
+    if let Some(zone) = zone {
+        own_zone::check(&client, &register, region, zone).await?;
+        question += &format!(", and give it zone {zone}");
+    }
+    session.confirm(&question)?;
     register::change(&client, region, pb::RegionGroupChange::Add).await?;
     let seen = formed(&client, &register, region).await?;
-    let next = format!("give it a zone: holdfast zone move ZONE --to {region}");
-    let page = formed_page(region, &seen, register.zones_of(region).is_empty().then_some(&next));
+    let page = match zone {
+        Some(zone) => {
+            let next = own_zone::give(&client, &register, name, zone).await?;
+            formed_page(region, &seen, Some(&next))
+        }
+        None => {
+            let next = format!("give it a zone: holdfast zone move ZONE --to {region}");
+            formed_page(region, &seen, register.zones_of(region).is_empty().then_some(&next))
+        }
+    };
     session.finish(&page.warnings(vote_advice(&register, region)))
 }
 
@@ -143,6 +157,32 @@ pub(super) async fn formed(
         }
         polling.pause().await;
     }
+}
+
+/// Waits until a new agent has its place in its region's group. Returns a warning if that is late.
+///
+/// A group without a quorum admits nobody before it is rebuilt or restored, so it is not waited for.
+pub(crate) async fn await_member(client: &Client, region: &str, name: &str) -> Option<String> {
+    let client = client.in_group(GLOBAL_NAME);
+    let register = Register::read(&client, pb::Consistency::Stale).await.ok()?;
+    register.group(region)?;
+    let may_vote =
+        |one: &&pb::Member| one.roles.is_empty() || one.roles.iter().any(|role| role == "voter");
+    let votes =
+        RegionGroup::votes_among(register.members_of(region).into_iter().filter(may_vote).count());
+    let mut polling = Polling::within(FORMING);
+    while !polling.is_over() {
+        let seen = register.leader_view(&client, region).await.filter(|seen| seen.quorum)?;
+        let own = seen.members.iter().find(|one| one.name == name);
+        if !seen.joint && own.is_some_and(|own| own.voter || voters(&seen).len() >= votes) {
+            return None;
+        }
+        polling.pause().await;
+    }
+    Some(format!(
+        "{name} has no vote in the group of region {region} yet; before you remove another host, \
+         check: holdfast cluster status --in {region}"
+    ))
 }
 
 /// Says that a group decides, and what to do next.
@@ -227,8 +267,8 @@ pub(super) async fn remove(args: &RemoveArgs, session: &Session) -> Outcome {
     let text = match agents.is_empty() {
         true => format!("region {region} has no group; its agents continue in the global group"),
         false => format!(
-            "region {region} has left, and {} remain\nnext: remove {} from name_servers and \
-             delegations, then stop them",
+            "region {region} has left, and {} remain\nnext: remove {} from parent zones and \
+             declared name_servers, then stop them",
             humanize::count(left, "agent"),
             agents.join(", ")
         ),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_state::regions::registry::GLOBAL_NAME;
-use holdfast_types::RequestId;
+use holdfast_types::{DnsName, RequestId};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
@@ -60,6 +60,13 @@ impl Register {
         let zones = self.listed.zones.iter().filter(|_| region != GLOBAL_NAME);
         let owned = zones.filter(|zone| zone.owner == region || zone.moving_to == region);
         owned.map(|zone| zone.zone.as_str()).collect()
+    }
+
+    /// The zone of the global group above a name.
+    pub(super) fn parent_of(&self, name: &DnsName) -> Option<DnsName> {
+        let declared = self.listed.zones.iter().filter(|zone| zone.declared);
+        let mut apexes = declared.filter_map(|zone| zone.zone.parse::<DnsName>().ok());
+        apexes.find(|apex| apex != name && name.is_within(apex))
     }
 
     /// How each agent of a region sees the region's group, if it runs one and answers.
@@ -154,7 +161,8 @@ pub(super) fn no_group(region: &str) -> Failure {
 /// The next step for a region that lacks agents; `verb` is the command to repeat then.
 pub(super) fn let_agents_join(region: &str, verb: &str) -> String {
     format!(
-        "join three agents, each with holdfast cluster token --name NAME --region {region} --peer \
-         IP:PORT --api IP:PORT --learner; then: holdfast region {verb} {region}"
+        "create a token with holdfast cluster token --uses 3, and run holdfast join TOKEN --region \
+         {region} on three hosts (after a manual setup: holdfast agent join); then: holdfast \
+         region {verb} {region}"
     )
 }

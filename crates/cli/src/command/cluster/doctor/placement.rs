@@ -1,6 +1,7 @@
 //! What the group can lose and still decide, and whether its agents would notice that they are cut off.
 
 use holdfast_state::State;
+use holdfast_types::GroupId;
 use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
@@ -29,7 +30,10 @@ pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
     }];
     let told: Vec<&pb::Node> =
         answered(survey).filter_map(|(_, answer)| answer.node.as_ref()).collect();
-    findings.extend(anchors(members, &told));
+    // A region's group is meant to keep deciding while it is cut off.
+    if !GroupId(survey.cluster.group).is_regional() {
+        findings.extend(anchors(members, &told));
+    }
     findings.extend(told.iter().filter_map(|node| silent_anchors(node)));
     findings.extend(
         answered(survey)

@@ -64,7 +64,7 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
         }
         None => zone::serve(&client, &seen.members, &host.name, &[]).await?.0,
     };
-    let token = token(&files, &client).await?;
+    let token = token(&files, &client, args.hosts - 1).await?;
     files.finish()?;
     session.finish(&page(&files, cluster, &host, token.as_ref(), &zones))
 }
@@ -157,6 +157,7 @@ async fn set_defaults(client: &Client) -> Result<(), Failure> {
 async fn token(
     files: &Files<'_>,
     client: &Client,
+    uses: u32,
 ) -> Result<Option<(ClusterToken, pb::ReusableToken)>, Failure> {
     let open = async || {
         let saved = ClusterToken::parse(&files.read(files::TOKEN).unwrap_or_default()).ok();
@@ -171,7 +172,7 @@ async fn token(
     }
     let token = reusable_token::generate(client).await?;
     files.write(files::TOKEN, &format!("{}\n", token.reveal()), KEY_MODE)?;
-    reusable_token::open(client, &token, Terms::DEFAULT).await?;
+    reusable_token::open(client, &token, Terms { uses, ..Terms::DEFAULT }).await?;
     open().await
 }
 

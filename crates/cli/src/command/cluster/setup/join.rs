@@ -21,6 +21,7 @@ use super::host::Host;
 use super::{CheckConfig, failed, progress, removal, zone};
 use crate::client::{Client, rpc};
 use crate::command::access::ca::{CERT_MODE, KEY_MODE};
+use crate::command::regions::await_member;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
@@ -58,6 +59,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     // Once finished, the zones are the operator's.
     let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
     let (zones, left_out) = zone::serve(&client, &seen.members, &host.name, &glue).await?;
+    let late = await_member(&client, &host.region, &host.name).await;
     files.finish()?;
 
     let voters = seen.members.iter().filter(|member| member.voter).count();
@@ -90,7 +92,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
         "context": files.path(files::CONTEXT).display().to_string(),
         "records": records,
     });
-    let page = Page::line(data, text).warnings(no_vote).warnings(left_out);
+    let page = Page::line(data, text).warnings(no_vote).warnings(late).warnings(left_out);
     session.finish(&page.warnings(zone::private_glue(&zones)))
 }
 

@@ -91,6 +91,12 @@ pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Resu
     Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
 }
 
+/// Moves a zone to a region's group without asking, and waits for it.
+pub(crate) async fn give_to(client: Client, zone: DnsName, to: RegionName) -> Result<(), Failure> {
+    let args = MoveArgs { zone, to, dry_run: false, reclaim: false };
+    Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
+}
+
 struct Mover<'a> {
     client: Client,
     args: &'a MoveArgs,

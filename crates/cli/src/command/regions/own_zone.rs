@@ -1,0 +1,73 @@
+//! `holdfast region add --zone`: gives a new group its zone.
+
+use holdfast_types::logic_version::REGION_SUBZONES;
+use holdfast_types::{DnsName, RegionName};
+use holdfast_wire::pb::v1 as pb;
+
+use super::register::{Register, fresh};
+use crate::client::{Client, rpc};
+use crate::command::zones::zone::{migration, name_servers};
+use crate::exit::Exit;
+use crate::failure::Failure;
+use crate::output::note;
+use crate::polling::Polling;
+
+/// Checks that the global group can release the zone, before a group is created for it.
+pub(super) async fn check(
+    client: &Client,
+    register: &Register,
+    region: &str,
+    zone: &DnsName,
+) -> Result<(), Failure> {
+    name_servers::empty(zone)?;
+    if register.cluster.logic_version < REGION_SUBZONES {
+        let problem = format!("--zone needs cluster version {REGION_SUBZONES}");
+        return Err(Failure::new(Exit::Blocked, problem)
+            .next("upgrade every agent, then run: holdfast cluster finalize-upgrade"));
+    }
+    let mut regions = register.regions().into_iter();
+    match regions.find(|other| register.zones_of(other).contains(&zone.as_str())) {
+        Some(owner) if owner == region => return Ok(()),
+        Some(owner) => {
+            let problem = format!("zone {zone} belongs to region {owner}");
+            return Err(Failure::new(Exit::Blocked, problem).next("choose another --zone"));
+        }
+        None => {}
+    }
+    let client = fresh(client);
+    let message =
+        pb::TransferZoneRequest { zone: zone.to_string(), dry_run: true, ..Default::default() };
+    let what = format!("give zone {zone} to region {region}");
+    rpc!(client.call_harmless(&what), regions.transfer_zone(message)).await.map(drop)
+}
+
+/// Moves the zone to the group, and creates it unless it exists. Returns the user's next step.
+pub(super) async fn give(
+    client: &Client,
+    register: &Register,
+    region: &RegionName,
+    zone: &DnsName,
+) -> Result<String, Failure> {
+    // A new group declines zones until it has raised its version.
+    let is_ready =
+        |seen: pb::GetClusterResponse| seen.logic_version >= register.cluster.logic_version;
+    let mut polling = Polling::within(super::groups::FORMING);
+    while !register.leader_view(client, region.as_str()).await.is_some_and(is_ready) {
+        if polling.is_over() {
+            let problem =
+                format!("the group of region {region} has not reached the cluster version");
+            return Err(Failure::new(Exit::Unavailable, problem)
+                .next("start all agents of the region, then repeat the command"));
+        }
+        polling.pause().await;
+    }
+    migration::give_to(fresh(client), zone.clone(), region.clone()).await?;
+    name_servers::create(&fresh(client).in_group(region.as_str()), zone).await?;
+    note(&format!("the group of region {region} owns zone {zone}"));
+    Ok(match register.parent_of(zone) {
+        Some(parent) => format!("create services in {zone}; zone {parent} already delegates it"),
+        None => {
+            format!("publish its records in the parent zone: holdfast zone name-servers {zone}")
+        }
+    })
+}
