@@ -86,6 +86,7 @@ fn one_command_per_host_and_region_gives_groups_that_outlive_their_hosts() -> Re
     let [create] = PAGE.steps(5)?;
     us1.machine.sh(&create)?;
     us1.answers("cart.eu.svc.example.com", "A", &FIRST.to_string())?;
+    us1.machine.sh("holdfast doctor --quick | grep 'pages no one'")?;
 
     eu3.machine.sh("systemctl stop holdfast")?;
     us1.machine.sh("holdfast doctor --quick | grep 'eu3.svc.example.com at'")?;

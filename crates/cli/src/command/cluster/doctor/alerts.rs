@@ -25,7 +25,7 @@ pub(super) fn judge(overview: &pb::GetStatusResponse) -> Option<Finding> {
 }
 
 /// Reports the critical alerts that fire, and whether an alert could reach a receiver.
-pub(super) async fn check(client: &Client) -> Vec<Finding> {
+pub(super) async fn check(client: &Client, has_services: bool) -> Vec<Finding> {
     let client = &client.apart();
     let listed = client.call("list alerts", async |channel| {
         let consistency = pb::Consistency::Stale.into();
@@ -35,7 +35,9 @@ pub(super) async fn check(client: &Client) -> Vec<Finding> {
     let firing = listed.await.map(|answer| critical(&answer.value.alerts));
     vec![
         firing.unwrap_or_else(|failure| unread("alerts", &failure)),
-        receivers(client).await.unwrap_or_else(|failure| unread("receivers", &failure)),
+        receivers(client, has_services)
+            .await
+            .unwrap_or_else(|failure| unread("receivers", &failure)),
     ]
 }
 
@@ -64,13 +66,17 @@ fn critical(firing: &[pb::Alert]) -> Finding {
     }
 }
 
-async fn receivers(client: &Client) -> Result<Finding, Failure> {
+async fn receivers(client: &Client, has_services: bool) -> Result<Finding, Failure> {
     const CHECK: &str = "receivers";
     let routes = declared(client, ResourceKind::AlertRoute).await?;
     if routes.iter().any(|spec| matches!(spec, ResourceSpec::AlertRoute(it) if has_receiver(it))) {
         return Ok(Finding::ok(CHECK, "a route sends alerts to a receiver"));
     }
     Ok(match declared(client, ResourceKind::Receiver).await?.is_empty() {
+        true if !has_services => Finding {
+            next: Some("create a Receiver and an AlertRoute with the first service".to_owned()),
+            ..Finding::ok(CHECK, "no receiver is configured, and there is no service yet")
+        },
         true => Finding::warning(
             CHECK,
             "no receiver is configured, so an outage pages no one",

@@ -129,7 +129,7 @@ async fn of_services(source: &crate::client::Client, now_ms: u64) -> Vec<Finding
     }
     findings.extend(abstentions::judge(&overview));
     findings.extend(alerts::judge(&overview));
-    findings.extend(alerts::check(source).await);
+    findings.extend(alerts::check(source, !overview.services.is_empty()).await);
     findings
 }
 
