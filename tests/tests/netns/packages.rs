@@ -10,7 +10,7 @@ use holdfast_tests::lab::{Host, Lab};
 use holdfast_tests::package::pack;
 use holdfast_tests::process::run;
 use holdfast_tests::scenario::NAME;
-use holdfast_tests::{load, manifest, poll};
+use holdfast_tests::{load, manifest, poll, workspace};
 
 const INSTALL: Guide = Guide(include_str!("../../../docs/guides/install.md"));
 const HOOKS: Guide = Guide(include_str!("../../../docs/guides/write-a-hook.md"));
@@ -98,6 +98,21 @@ fn hooks_run_in_the_sandbox(machine: &Booted) -> Result<()> {
     shell("rm /etc/holdfast/pgpass").map(drop)
 }
 
+/// The rules, dashboards and BIRD recipe are installed where the guides say.
+fn has_the_files_of_the_guides(machine: &Booted, prefix: &str) -> Result<()> {
+    for folder in ["prometheus", "grafana", "bird"] {
+        for source in std::fs::read_dir(workspace().join("deploy").join(folder))? {
+            let source = source?;
+            let path = format!("{prefix}/share/holdfast/{folder}/{}", source.file_name().display());
+            if !path.ends_with(".test.yml") {
+                let installed = std::fs::read(machine.path(&path)).with_context(|| path.clone())?;
+                ensure!(installed == std::fs::read(source.path())?, "{path} differs");
+            }
+        }
+    }
+    Ok(())
+}
+
 fn removal_keeps_data_and_purging_does_not(machine: &Booted) -> Result<()> {
     let (data, config) = (machine.path("/var/lib/holdfast"), machine.path("/etc/holdfast"));
     machine.run("dpkg", ["--remove", "holdfast"])?;
@@ -121,6 +136,7 @@ fn packages_install_upgrade_without_a_lost_answer_and_leave_as_debian_expects() 
 
     let [package] = INSTALL.under("Debian package")?;
     machine.run("bash", ["-euc", &package])?;
+    has_the_files_of_the_guides(&machine, "/usr")?;
     let version = machine.run("holdfast", ["--version"])?;
     ensure!(version == format!("holdfast {}\n", env!("CARGO_PKG_VERSION")), "{version}");
     // Of several compressed pages mandoc reads the first alone.
@@ -134,6 +150,7 @@ fn packages_install_upgrade_without_a_lost_answer_and_leave_as_debian_expects() 
 
     let [archive] = INSTALL.under("Archive")?;
     machine.run("bash", ["-euc", &archive])?;
+    has_the_files_of_the_guides(&machine, "/usr/local")?;
     example_answers(&machine)
 }
 
@@ -174,7 +191,7 @@ fn the_unit_forbids_xdp_and_its_drop_in_allows_it_long() -> Result<()> {
     ensure!(said.contains("not XDP, at eth0") && said.contains("drop-in xdp.conf"), "{said}");
 
     let [allow] = XDP.under("Grant the capabilities")?;
-    shell(&allow.replace("deploy/systemd/", "/usr/share/holdfast/"))?;
+    shell(&allow)?;
     poll::until("an answer through XDP", STARTING, || {
         let before = xdp_frames(&machine)?;
         answers_the_client()?;
