@@ -23,6 +23,7 @@ mod readiness;
 mod registrar;
 mod report;
 mod reporter;
+mod rollout;
 mod saved_state;
 mod watcher;
 
@@ -31,7 +32,6 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use clap::Parser as _;
 use futures_util::future::join_all;
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
@@ -41,7 +41,7 @@ use tracing_subscriber::EnvFilter;
 use crate::agents::Agents;
 use crate::election::{Candidate, Election};
 use crate::inventory::{Inventory, Kind};
-use crate::options::Options;
+use crate::options::{Invocation, Options};
 use crate::readiness::Readiness;
 use crate::registrar::Registrar;
 use crate::report::Reports;
@@ -51,11 +51,15 @@ const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
-    let options = Options::parse();
+    let invocation = Invocation::parse();
     let filter =
         EnvFilter::try_from_env("HOLDFAST_LOG").unwrap_or_else(|_| "info,kube=error".into());
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(stderr).init();
-    match run(&options).await {
+    let outcome = match invocation {
+        Invocation::Controller(options) => run(&options).await,
+        Invocation::Rollout(options) => rollout::run(&options).await,
+    };
+    match outcome {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -67,9 +71,7 @@ async fn main() -> ExitCode {
 /// Runs until a signal ends it. The endpoints stay registered, so that a restart moves no traffic.
 async fn run(options: &Options) -> Result<()> {
     Agents::check_files(options)?;
-    let client = api_server().await.context(
-        "cannot configure the Kubernetes client; run in a pod with a service account, or set KUBECONFIG",
-    )?;
+    let client = api_server().await?;
     let listener = TcpListener::bind(options.listen).await.with_context(|| {
         format!("cannot listen on {}; choose another address with --listen", options.listen)
     })?;
@@ -150,7 +152,9 @@ async fn reconcile(
 
 /// Returns a client of the API server. It reads rotated token and CA files by itself.
 async fn api_server() -> Result<kube::Client> {
-    let mut config = kube::Config::infer().await?;
+    let mut config = kube::Config::infer().await.context(
+        "cannot configure the Kubernetes client; run in a pod with a service account, or set KUBECONFIG",
+    )?;
     config.read_timeout = Some(READ_TIMEOUT);
     // These retries would hide a failure for minutes, and every caller has its own.
     config.default_retry = false;

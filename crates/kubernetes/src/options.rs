@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use clap::{CommandFactory as _, FromArgMatches as _};
 use holdfast_present::duration;
 use holdfast_types::PoolName;
 use tonic::transport::Endpoint;
@@ -12,6 +13,42 @@ use crate::grant::Grant;
 
 /// Longest name of a cluster, which leaves room in the names of its endpoints.
 const LONGEST_CLUSTER: usize = 20;
+
+/// What the process was asked to do.
+pub(crate) enum Invocation {
+    Controller(Box<Options>),
+    Rollout(RolloutOptions),
+}
+
+impl Invocation {
+    /// Parses the arguments, and exits if they are invalid.
+    pub(crate) fn parse() -> Self {
+        let matches = Options::command()
+            .subcommand(RolloutOptions::command())
+            .subcommand_negates_reqs(true)
+            .args_conflicts_with_subcommands(true)
+            .get_matches();
+        let parsed = match matches.subcommand() {
+            Some((_, rollout)) => RolloutOptions::from_arg_matches(rollout).map(Self::Rollout),
+            None => Options::from_arg_matches(&matches).map(Box::new).map(Self::Controller),
+        };
+        parsed.unwrap_or_else(|error| error.exit())
+    }
+}
+
+/// Restart the outdated agents of a StatefulSet, each only while all others are ready.
+#[derive(Debug, clap::Parser)]
+#[command(name = "rollout", version)]
+pub(crate) struct RolloutOptions {
+    /// Name of the StatefulSet.
+    pub(crate) statefulset: String,
+    /// Its Kubernetes namespace; by default that of the pod or the kubeconfig.
+    #[arg(long, value_name = "NAME")]
+    pub(crate) namespace: Option<String>,
+    /// How long to wait for the agents before each restart, and after the last.
+    #[arg(long, value_name = "DURATION", default_value = "15m", value_parser = duration::parse)]
+    pub(crate) wait: Duration,
+}
 
 /// Register the load balancers of one Kubernetes cluster as endpoints of Holdfast services.
 #[derive(Debug, clap::Parser)]
