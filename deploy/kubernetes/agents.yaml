@@ -40,8 +40,12 @@ metadata: { name: holdfast, namespace: holdfast }
 spec:
   serviceName: holdfast
   replicas: 3
-  # No agent is ready before most of them run, so they start together. Upgrades still take one after the other.
+  # No agent is ready before most of them run, so they start together.
   podManagementPolicy: Parallel
+  # Kubernetes would restart an agent while another is down. A partition equal to `replicas` leaves that to rollout.yaml.
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: { partition: 3 }
   minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:

@@ -85,6 +85,30 @@ impl<'a> Kubernetes<'a> {
         })
     }
 
+    /// Starts these controllers of Kubernetes itself, separated by commas.
+    pub fn start_manager(&self, controllers: &str) -> Result<Process> {
+        let mut command = self.reader.host.command(tools().join("kube-controller-manager"));
+        command.args(["--kubeconfig=admin.yaml", "--leader-elect=false", "--secure-port=0"]);
+        command.args(["--controllers", controllers]).current_dir(&self.home);
+        Process::start("the controller manager", &mut command, &self.home.join("manager.log"))
+    }
+
+    /// Starts the chart's rollout with the arguments and service account of its Job.
+    pub fn start_rollout(&self) -> Result<Process> {
+        let arguments = self.does(
+            "helm get hooks holdfast | kubectl create --dry-run=client -o json -f - |
+               jq -r '.spec.template.spec.containers[] | select(.name == \"rollout\") | .args[]'",
+        )?;
+        let token = self.does("kubectl create token holdfast-rollout")?;
+        let config = self.home.join("rollout.yaml");
+        std::fs::write(&config, kubeconfig(&self.home, &format!("token: {}", token.trim())))?;
+        let mut command = self.reader.host.command(binary::controller()?);
+        command.args(arguments.lines()).env("KUBECONFIG", config);
+        let log = self.home.join("rollout.log");
+        std::fs::write(&log, "")?;
+        Process::start("the rollout", &mut command, &log)
+    }
+
     /// Starts the controller with the arguments, Secret and service account of its Deployment.
     pub fn start_controller(&self) -> Result<Process> {
         let arguments = self.does(

@@ -14,8 +14,32 @@ agents:
   addresses: []
   # Holds ca.pem, seal.key, and holdfast-N.pem and holdfast-N.key for each agent.
   secret: holdfast
-  # More sections of holdfast.toml.
+  # Keys of holdfast.toml, merged over the chart's. Each listener gets a container port and a Service port:
+  #   config: { listen: { calls: "0.0.0.0:9093" } }
+  config: {}
+  # The same as TOML text; `config` takes precedence. Before Helm 3.17 it can only add sections, and opens no port.
   extraConfig: ""
+  nodeSelector: {}
+  tolerations: []
+  # Agents never share a node, unless you set podAntiAffinity here.
+  affinity: {}
+  # Default: spread over zones where possible.
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
+  # The Jobs that check an upgrade and then restart the agents one at a time. They run on the agents' kind of node.
+  rollout:
+    # If false, Kubernetes restarts the agents, even while one is down. That can lose the quorum.
+    enabled: true
+    # How long to wait for the agents before each restart, and after the last.
+    wait: 15m
+    # An image of 0.3.0 or later. Default: image.tag, or the chart's appVersion if that tag is 0.1.x or 0.2.x.
+    imageTag: ""
+    podAnnotations: {}
+    podLabels: {}
+    # Default: requests of 10m and 64Mi, and a limit of 512Mi.
+    resources: {}
   storage:
     size: 10Gi
     className: ""
@@ -27,6 +51,8 @@ agents:
   publicDns:
     enabled: false
     annotations: {}
+    # Names of further ports to publish, such as dns-tls, dns-https or dns-quic.
+    extraPorts: []
     # The Nth item pins the address of the Nth agent: { loadBalancerIP: IP, annotations: {} }.
     perAgent: []
 
@@ -44,6 +70,11 @@ controller:
   lease: 30s
   nodeSelector: {}
   tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
+  priorityClassName: ""
+  podAnnotations: {}
+  podLabels: {}
   # Holds ca.crt, tls.crt and tls.key.
   secret: holdfast-controller
   resources:

@@ -279,27 +279,30 @@ fn the_chart_installs_restricted_pods_that_equal_the_plain_manifests() -> Result
 
     let objects = |source: &str| {
         k8s.does(&format!(
-            "{source} | kubectl create --dry-run=client -o json -f - | jq -sS 'map(del(.metadata.annotations,
-               .spec.template.metadata.annotations, .spec.loadBalancerIP)) | sort_by(.kind, .metadata.name)'"
+            "{source} | kubectl create --dry-run=client -o json -f - | jq -sS 'map(del(.data, .metadata.annotations,
+               .spec.template.metadata.annotations, .spec.loadBalancerIP)
+               | select(.metadata.name != \"holdfast-check\")) | sort_by(.kind, .metadata.name)'"
         ))
     };
-    let plain = "for file in agents addresses public; do cat $SOURCES/deploy/kubernetes/$file.yaml; echo ---; done";
-    assert_eq!(objects("helm get manifest holdfast -n holdfast")?, objects(plain)?);
+    let plain = "for file in agents addresses public rollout; do cat $SOURCES/deploy/kubernetes/$file.yaml; echo ---; done";
+    let chart = "for part in manifest hooks; do helm get $part holdfast -n holdfast; done";
+    assert_eq!(objects(chart)?, objects(plain)?);
 
     let template = "kubectl -n holdfast get statefulset holdfast -o jsonpath={.spec.template}";
-    let upgrade = format!("helm upgrade holdfast {CHART} -n holdfast --reuse-values");
+    let upgrade = format!("helm upgrade holdfast {CHART} -n holdfast --reuse-values --no-hooks");
     let before = k8s.does(template)?;
     k8s.does(&format!(
-        "{upgrade} --set agents.extraConfig=[probe] \
+        "{upgrade} --set agents.config.probe.per_host=4 \
          --set controller.enabled=true,controller.cluster=eu,controller.allow[0]=web=shop"
     ))?;
     assert_ne!(k8s.does(template)?, before, "a new configuration restarts the agents");
     k8s.does(
         "kubectl label namespace holdfast pod-security.kubernetes.io/enforce=restricted
          kubectl -n holdfast create serviceaccount default
-         for workload in statefulset/holdfast deployment/holdfast-controller; do
+         helm get hooks holdfast -n holdfast | kubectl create -f -
+         for workload in statefulset/holdfast deployment/holdfast-controller job/holdfast-{check,rollout}; do
            kubectl -n holdfast get $workload -o json | jq '{apiVersion: \"v1\", kind: \"Pod\",
-             metadata: {name: \"trial\"}, spec: (.spec.template.spec | .volumes += [{name: \"data\", emptyDir: {}}])}' |
+             metadata: {name: \"trial\"}, spec: (.spec.template.spec | .volumes |= (. + [{name: \"data\", emptyDir: {}}] | unique_by(.name)))}' |
              kubectl -n holdfast create --dry-run=server -f -
          done",
     )?;

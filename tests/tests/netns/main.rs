@@ -15,6 +15,7 @@ mod bad_requests;
 mod blackbox;
 mod certificates;
 mod chaos;
+mod chart;
 mod check_commands;
 mod check_types;
 mod clients;

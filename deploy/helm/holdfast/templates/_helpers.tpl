@@ -20,45 +20,36 @@ imagePullSecrets:
 {{- end }}
 {{- end }}
 
+{{/* What every container has. The argument is its image. */}}
 {{- define "holdfast.container" -}}
-image: {{ include "holdfast.image" . | quote }}
+image: {{ quote . }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{- define "holdfast.config" -}}
-[node]
-name = "${POD}"
-data_dir = "/var/lib/holdfast/data"
-
-[listen]
-peer = "0.0.0.0:7443"
-api = "0.0.0.0:7444"
-dns = ["${POD_IP}:5353"]
-http = "0.0.0.0:7480"
-
-[cluster]
-id = "{{ .clusterId }}"
-members = [
-{{- range $n, $ip := .addresses }}
-  { name = "holdfast-{{ $n }}", region = "{{ $.region }}", peer = "{{ $ip }}:7443", api = "{{ $ip }}:7444" },
+{{/* The scheduling fields that are set in the argument. */}}
+{{- define "holdfast.scheduling" -}}
+{{- range $field, $value := pick . "nodeSelector" "tolerations" "affinity" "topologySpreadConstraints" "priorityClassName" }}
+{{- if $value }}
+{{ $field }}: {{ toJson $value }}
 {{- end }}
-]
-
-[tls]
-cert = "/etc/holdfast-keys/${POD}.pem"
-key = "/etc/holdfast-keys/${POD}.key"
-ca = "/etc/holdfast-keys/ca.pem"
-
-[secrets]
-keys = ["file:/etc/holdfast-keys/seal.key"]
-
-[telemetry]
-log = "json"
-{{- with .extraConfig }}
-
-{{ . }}
 {{- end }}
+{{- end }}
+
+{{/* By default, agents never share a node, and prefer different zones. */}}
+{{- define "holdfast.spread" -}}
+affinity:
+  podAntiAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      - topologyKey: kubernetes.io/hostname
+        labelSelector:
+          matchLabels: { app.kubernetes.io/name: holdfast }
+topologySpreadConstraints:
+  - topologyKey: topology.kubernetes.io/zone
+    maxSkew: 1
+    whenUnsatisfiable: ScheduleAnyway
+    labelSelector:
+      matchLabels: { app.kubernetes.io/name: holdfast }
 {{- end }}

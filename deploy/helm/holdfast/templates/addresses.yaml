@@ -1,6 +1,18 @@
 {{- /* deploy/kubernetes/addresses.yaml and public.yaml explain the settings; a test keeps them equal. */}}
 {{- if .Values.agents.enabled }}
 {{- $public := .Values.agents.publicDns }}
+{{- $ports := list }}
+{{- $published := concat (list "dns" "dns-tcp") ($public.extraPorts | default list) }}
+{{- $missing := $published }}
+{{- range include "holdfast.ports" . | fromJsonArray }}
+{{- if ne .service.name "http" }}
+{{- $ports = append $ports .service }}
+{{- $missing = without $missing .service.name }}
+{{- end }}
+{{- end }}
+{{- if and $public.enabled $missing }}
+{{- fail (printf "agents.publicDns: no listener has the port %s; enable it in agents.config" (first $missing)) }}
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata: { name: holdfast, namespace: {{ quote .Release.Namespace }} }
@@ -19,11 +31,7 @@ spec:
   clusterIP: {{ $ip }}
   publishNotReadyAddresses: true
   selector: { statefulset.kubernetes.io/pod-name: holdfast-{{ $n }} }
-  ports:
-    - { name: peer, port: 7443, targetPort: peer }
-    - { name: api, port: 7444, targetPort: api }
-    - { name: dns, port: 53, targetPort: dns, protocol: UDP }
-    - { name: dns-tcp, port: 53, targetPort: dns-tcp }
+  ports: {{- toYaml $ports | nindent 4 }}
 {{- if $public.enabled }}
 {{- $own := dict }}
 {{- if lt $n (len $public.perAgent) }}{{ $own = index $public.perAgent $n }}{{ end }}
@@ -43,8 +51,11 @@ spec:
   publishNotReadyAddresses: true
   selector: { statefulset.kubernetes.io/pod-name: holdfast-{{ $n }} }
   ports:
-    - { name: dns, port: 53, targetPort: dns, protocol: UDP }
-    - { name: dns-tcp, port: 53, targetPort: dns-tcp }
+    {{- range $ports }}
+    {{- if has .name $published }}
+    - {{ toYaml . | indent 6 | trim }}
+    {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -1,7 +1,15 @@
 {{- /* deploy/kubernetes/agents.yaml explains the settings; a test keeps the two equal. */}}
 {{- $agents := .Values.agents }}
 {{- if $agents.enabled }}
-{{- $config := include "holdfast.config" $agents }}
+{{- $config := include "holdfast.config" . | trim }}
+{{- $replicas := len $agents.addresses }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace "holdfast" | dig "spec" "replicas" 0 | int }}
+{{- if gt $running $replicas }}
+{{- fail (printf "agents.addresses: stopping %d of %d agents could lose the quorum; first remove them with `holdfast cluster remove`, then run `kubectl -n %s scale statefulset/holdfast --replicas=%d`" (sub $running $replicas) $running .Release.Namespace $replicas) }}
+{{- end }}
+{{- $spread := include "holdfast.spread" . | fromYaml }}
+{{- range $kind, $rules := $agents.affinity }}{{ $_ := set $spread.affinity $kind $rules }}{{ end }}
+{{- $scheduling := merge (omit $agents "affinity") $spread }}
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: holdfast, namespace: {{ quote .Release.Namespace }} }
@@ -14,45 +22,35 @@ kind: StatefulSet
 metadata: { name: holdfast, namespace: {{ quote .Release.Namespace }} }
 spec:
   serviceName: holdfast
-  replicas: {{ len $agents.addresses }}
+  replicas: {{ $replicas }}
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
+    rollingUpdate: { partition: {{ dig "rollout" "enabled" true $agents | ternary $replicas 0 }} }
   minReadySeconds: 10
   persistentVolumeClaimRetentionPolicy: { whenDeleted: Retain, whenScaled: Retain }
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: holdfast }
-      annotations: { checksum/config: {{ sha256sum $config | quote }} }
+      labels: {{ merge (dict "app.kubernetes.io/name" "holdfast") ($agents.podLabels | default dict) | toJson }}
+      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) ($agents.podAnnotations | default dict) | toJson }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
       {{- include "holdfast.pod" . | nindent 6 }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: { app.kubernetes.io/name: holdfast }
-      topologySpreadConstraints:
-        - topologyKey: topology.kubernetes.io/zone
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: { app.kubernetes.io/name: holdfast }
+      {{- include "holdfast.scheduling" $scheduling | indent 6 }}
       containers:
         - name: agent
-          {{- include "holdfast.container" . | nindent 10 }}
+          {{- include "holdfast.container" (include "holdfast.image" .) | nindent 10 }}
           args: [agent, --config, /etc/holdfast/holdfast.toml, --set, POD=$(POD), --set, POD_IP=$(POD_IP)]
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
           ports:
-            - { name: peer, containerPort: 7443 }
-            - { name: api, containerPort: 7444 }
-            - { name: http, containerPort: 7480 }
-            - { name: dns, containerPort: 5353, protocol: UDP }
-            - { name: dns-tcp, containerPort: 5353 }
+            {{- range include "holdfast.ports" . | fromJsonArray }}
+            - {{ toYaml .container | indent 14 | trim }}
+            {{- end }}
           startupProbe:
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2

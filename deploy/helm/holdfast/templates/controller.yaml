@@ -21,19 +21,17 @@ spec:
     matchLabels: { app.kubernetes.io/name: holdfast-controller }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: holdfast-controller }
+      labels: {{ merge (dict "app.kubernetes.io/name" "holdfast-controller") ($controller.podLabels | default dict) | toJson }}
+      {{- with $controller.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       serviceAccountName: holdfast-controller
       {{- include "holdfast.pod" . | nindent 6 }}
-      {{- with $controller.nodeSelector }}
-      nodeSelector: {{ toJson . }}
-      {{- end }}
-      {{- with $controller.tolerations }}
-      tolerations: {{ toJson . }}
-      {{- end }}
+      {{- include "holdfast.scheduling" $controller | indent 6 }}
       containers:
         - name: controller
-          {{- include "holdfast.container" . | nindent 10 }}
+          {{- include "holdfast.container" (include "holdfast.image" .) | nindent 10 }}
           command: [/usr/bin/holdfast-kubernetes]
           args:
             - --cluster={{ $controller.cluster }}
