@@ -1,4 +1,4 @@
-//! The runbooks of a lost quorum and a lost cluster, done word for word: two, one and all three data directories are
+//! Recovery of a manually created cluster, with the commands of the manual: two, one and all three data directories are
 //! lost, while unbound and delv validate what the agents answer.
 
 use std::net::Ipv4Addr;
@@ -14,9 +14,10 @@ use holdfast_tests::{dns, poll};
 use tokio::time::Instant;
 
 use crate::guide::{RESOLVER, serve_parent, start_resolver};
-use crate::lost_majority::{AgentMachine, EU, NAME, SETUP, US, address, obey, sets_up};
+use crate::lost_majority::{
+    AgentMachine, EU, MANUAL, NAME, QUORUM, SETUP, US, address, obey, sets_up,
+};
 
-const QUORUM: Guide = Guide(include_str!("../../../docs/runbooks/lost-quorum.md"));
 const CLUSTER: Guide = Guide(include_str!("../../../docs/runbooks/lost-cluster.md"));
 const ZONE: &str = "svc.example.com";
 /// The time in which each runbook has to lead from the loss to a whole cluster.
@@ -120,8 +121,10 @@ fn rejoins(
     lost: &str,
 ) -> Result<()> {
     let reader = validators.reader;
-    let ([look, _, stop], [remove, force]) = (QUORUM.steps(1)?, QUORUM.steps(2)?);
-    let ([start, join], [check]) = (QUORUM.steps(3)?, QUORUM.steps(4)?);
+    let [_, stop, remove, start, join] = MANUAL.under("Rejoin agents")?;
+    let [look] = QUORUM.steps(1)?;
+    let [force] = QUORUM.steps(2)?.map(|block| block.replace("$CLUSTER", "prod"));
+    let [check] = QUORUM.steps(5)?;
     let since = lose(reader, places, numbers)?;
     let has_quorum = numbers.len() == 1;
     let advice = if has_quorum { "there is a quorum" } else { "ns1 has the newest log" };
@@ -139,9 +142,9 @@ fn rejoins(
 /// Follows the runbook of a lost cluster, with a backup that lacks the last change.
 fn restores(validators: &Validators<'_>, places: &mut [AgentMachine]) -> Result<()> {
     let reader = validators.reader;
-    let ([backup, verify], [stop, start]) = (CLUSTER.steps(1)?, CLUSTER.steps(2)?);
-    let ([rehearse, restore], [check]) = (CLUSTER.steps(3)?, CLUSTER.steps(4)?);
-    reader.does(&backup)?;
+    let [verify, stop, start, rehearse, restore] = MANUAL.under("Restore a backup")?;
+    let [check] = CLUSTER.steps(4)?;
+    reader.does("holdfast backup create prod.backup")?;
     let longer = "sed 's/ttl: 20s/ttl: 40s/' shop.yaml | holdfast apply -f - --yes";
     reader.does(longer)?;
     let serial = dns::serial(&reader.host, address(1), ZONE)?;
@@ -162,7 +165,10 @@ fn restores(validators: &Validators<'_>, places: &mut [AgentMachine]) -> Result<
     let restored = dns::serial(&reader.host, address(1), ZONE)?;
     ensure!(restored > serial + 1_000_000, "the serial went from {serial} to {restored}");
 
-    let [compare, declare] = CLUSTER.under("Restore one resource")?;
+    let [compare, declare] = CLUSTER.under("Restore one resource")?.map(|block| {
+        let block = block.replace("$BACKUP", "prod.backup");
+        block.replace("--identity keep-offline/backup.key", "--sealing-key pki/seal.key")
+    });
     reader.does(longer)?;
     for _ in 0..2 {
         let said = reader.does(&compare)?;
@@ -205,7 +211,7 @@ fn an_operator_comes_back_from_two_one_and_three_lost_directories_by_the_runbook
     let validators = Validators { reader: &reader, outages, rounds, over };
     poll::until("the first validated answer", LIMIT, || validators.unbound(u32::MAX))?;
 
-    let [_, two, _] = QUORUM.steps(1)?;
+    let [two, _, _, _, _] = MANUAL.under("Rejoin agents")?;
     let told = std::thread::scope(|scope| {
         let watch = scope.spawn(|| validators.watch());
         let told = rejoins(&validators, &mut places, &[2, 3], &two)

@@ -16,7 +16,8 @@ use holdfast_tests::site::Site;
 use holdfast_tests::{dns, poll};
 
 pub(super) const SETUP: Guide = Guide(include_str!("../../../docs/guides/manual-setup.md"));
-const GUIDE: Guide = Guide(include_str!("../../../docs/guides/recover-a-lost-majority.md"));
+pub(super) const MANUAL: Guide = Guide(include_str!("../../../docs/guides/manual-cluster.md"));
+pub(super) const QUORUM: Guide = Guide(include_str!("../../../docs/runbooks/lost-quorum.md"));
 pub(super) const EU: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 21);
 pub(super) const US: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 22);
 pub(super) const NAME: &str = "shop.svc.example.com";
@@ -40,7 +41,7 @@ impl AgentMachine {
             match asked.as_str() {
                 "daemon-reload" => {}
                 "enable --now holdfast" | "start holdfast" => self.start()?,
-                "disable --now holdfast" | "stop holdfast" => self.kill(),
+                "stop holdfast" => self.kill(),
                 other => bail!("systemctl {other}"),
             }
         }
@@ -114,7 +115,7 @@ fn stays_silent_over_a_restart(reader: &Reader<'_>, place: &mut AgentMachine) ->
     })?
 }
 
-/// Section 4: both lost agents come back, which would be a majority of the cluster that there was.
+/// Both lost agents come back, which would be a majority of the cluster that there was.
 fn come_back(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
     for place in &mut places[1..3] {
         place.agent = Some(place.machine.start("holdfast")?);
@@ -140,11 +141,10 @@ fn come_back(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
         "! holdfast service delete shop --yes --timeout 1s --endpoint 203.0.113.12:7444 || exit 1
          holdfast service get shop",
     )?;
-    let [compare, leave] = GUIDE.steps(4)?;
+    let [compare] = QUORUM.under("When a lost agent")?;
     let lacking = reader.does(&compare)?;
     ensure!(lacking.contains("unchanged") && !lacking.contains("would be"), "{lacking}");
-    reader.does(&leave)?;
-    places[1].obey()?;
+    places[1].kill();
     ensure!(
         reader.does("holdfast cluster status")?.contains("generation 20"),
         "the cluster goes on"
@@ -172,13 +172,13 @@ fn an_operator_brings_a_cluster_back_that_lost_two_of_three_agents() -> Result<(
         places[lost].agent = None;
     }
 
-    let [look] = GUIDE.steps(1)?;
+    let [look] = QUORUM.steps(1)?;
     let said = reader.does_until(&look, |said| said.contains("ns1 has the newest log"))?;
     ensure!(said.matches("UNREACHABLE").count() == 2, "{said}");
     let declared = std::fs::read_to_string(dir.path().join("declared.yaml"))?;
     ensure!(declared.contains(NAME), "{declared}");
 
-    let [recover] = GUIDE.steps(2)?;
+    let [recover] = QUORUM.steps(2)?;
     let over = std::sync::atomic::AtomicBool::new(false);
     std::thread::scope(|scope| {
         let asked = scope.spawn(|| {
@@ -195,7 +195,7 @@ fn an_operator_brings_a_cluster_back_that_lost_two_of_three_agents() -> Result<(
             }
             Ok(())
         });
-        let said = reader.does(&recover);
+        let said = reader.does(&recover.replace("$CLUSTER", "prod"));
         over.store(true, std::sync::atomic::Ordering::Relaxed);
         asked.join().expect("it does not panic")?;
         let said = said?;
@@ -205,9 +205,10 @@ fn an_operator_brings_a_cluster_back_that_lost_two_of_three_agents() -> Result<(
     let said = reader.does("holdfast audit tail")?;
     ensure!(said.contains("group.recovered") && said.contains("operator"), "{said}");
 
-    let [configure, install, join] = GUIDE.steps(3)?;
+    let [configure, join] = MANUAL.under("Add agents by hand")?;
+    let [_, install, _] = SETUP.steps(1)?;
     reader.does(&configure)?;
-    reader.does(&install)?;
+    reader.does(&install.replace("1 2 3", "4 5"))?;
     obey(&mut places)?;
     reader.does_until(&join, is_whole)?;
     for number in [4, 5] {

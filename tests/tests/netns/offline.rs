@@ -16,8 +16,8 @@ use holdfast_wire::pb::v1::offline_service_client::OfflineServiceClient;
 
 const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/wrong-answer.md"));
 const GUIDE: Guide = Guide(include_str!("../../../docs/guides/offline-overrides.md"));
-const PIN: &str = "holdfast override set shop --pin us --reason fire --offline-key offline.key";
-const CLEAR: &str = "holdfast override clear --service shop --offline-key offline.key";
+const PIN: &str = "holdfast override set shop --pin us --reason fire --offline-key override.key";
+const CLEAR: &str = "holdfast override clear --service shop --offline-key override.key";
 
 pub(crate) fn reader(scene: &Scene) -> Reader<'_> {
     Reader { host: scene.cluster.client.clone(), dir: scene.dir() }
@@ -125,7 +125,7 @@ fn try_void_orders(scene: &Scene) -> Result<()> {
     reader.does("holdfast override new-key foreign.key")?;
     let api = scene.cluster.nodes()[0].api();
     let foreign =
-        format!("{} --for 1h --endpoint {api}", PIN.replace("offline.key", "foreign.key"));
+        format!("{} --for 1h --endpoint {api}", PIN.replace("override.key", "foreign.key"));
     refused(scene, &foreign, "does not trust the key")?;
 
     // The CLI would not send this one.

@@ -19,7 +19,7 @@ use crate::told::listens;
 const RUNBOOK: Guide = Guide(include_str!("../../../docs/runbooks/group-panicked.md"));
 const MONITORING: Guide = Guide(include_str!("../../../docs/runbooks/monitoring-stopped.md"));
 const OPEN_INCIDENT: &str = "holdfast incident open outage --service shop";
-const CLEAR: &str = "holdfast override clear --service shop --offline-key offline.key";
+const CLEAR: &str = "holdfast override clear --service shop --offline-key override.key";
 
 /// Enables the failpoint from each agent's next start.
 fn break_stage(scene: &mut Scene, stage: &str) -> Result<()> {

@@ -7,7 +7,7 @@ use holdfast_tests::scenario::scenario_in;
 
 use crate::bad_input::ca;
 
-const GUIDE: Guide = Guide(include_str!("../../../docs/guides/repair-an-agent.md"));
+const GUIDE: Guide = Guide(include_str!("../../../docs/guides/manual-cluster.md"));
 /// The address of the agent in the guide.
 const ADDRESS: &str = "10.0.0.2";
 /// The place of a2, which the guide removes.
@@ -28,7 +28,7 @@ fn does(cluster: &Cluster, command: &str) -> Result<()> {
 fn an_agent_that_was_removed_rejoins_by_the_guide_and_votes() -> Result<()> {
     scenario_in(&["eu"; 3], |scene| {
         let address = scene.cluster.nodes()[REMOVED].address().to_string();
-        let commands: [String; 4] = GUIDE.commands("Let an agent rejoin")?;
+        let commands: [String; 4] = GUIDE.commands("Rejoin under a new name")?;
         let [remove, certify, add, promote] =
             commands.map(|command| command.replace(ADDRESS, &address));
         scene.cluster.terminate(REMOVED)?;

@@ -10,10 +10,9 @@ use holdfast_tests::{dns, poll};
 use holdfast_wire::ca::Subject;
 use holdfast_wire::tls::CertificateFacts;
 
-use crate::lost_majority::{AgentMachine, EU, NAME, US, address, obey, sets_up};
+use crate::lost_majority::{AgentMachine, EU, MANUAL, NAME, US, address, obey, sets_up};
 
 const ROTATE: Guide = Guide(include_str!("../../../../docs/guides/rotate-certificates.md"));
-const JOIN: Guide = Guide(include_str!("../../../../docs/guides/join-an-agent.md"));
 const RUNBOOK: Guide = Guide(include_str!("../../../../docs/runbooks/expired-certificates.md"));
 
 fn is_whole(said: &str, agents: usize) -> bool {
@@ -77,14 +76,14 @@ fn comes_back_from_expiry(reader: &Reader<'_>, places: &mut [AgentMachine]) -> R
         poll::until_equal("the last answer", LIMIT, &dns::Answer::of(&[EU]), answer)?;
     }
     ensure!(reader.does("holdfast cluster status").is_err(), "an expired certificate is taken");
-    let [look] = RUNBOOK.steps(1)?;
+    let [look, renew] = MANUAL.under("Renew expired")?;
     let said = reader.does(&look)?;
     ensure!(said.matches("expired").count() == 4, "{said}");
-    let ([renew], [status]) = (RUNBOOK.steps(2)?, RUNBOOK.steps(3)?);
+    let [status] = RUNBOOK.steps(3)?;
     reader.does(&renew)?;
     reader.does_until(&status, |said| is_whole(said, 3))?;
-    for heading in ["A certificate is lost", "The CA has expired"] {
-        let [block] = RUNBOOK.under(heading)?;
+    for heading in ["Replace a lost certificate", "Replace an expired CA"] {
+        let [block] = MANUAL.under(heading)?;
         reader.does(&block)?;
         await_agents(reader, 3)?;
     }
@@ -92,7 +91,7 @@ fn comes_back_from_expiry(reader: &Reader<'_>, places: &mut [AgentMachine]) -> R
 }
 
 fn joins(reader: &Reader<'_>, places: &mut [AgentMachine]) -> Result<()> {
-    let ([token], [install, join], [look]) = (JOIN.steps(1)?, JOIN.steps(2)?, JOIN.steps(3)?);
+    let [token, install, join, look] = MANUAL.under("Add an agent with a token")?;
     for block in [token, install, join] {
         reader.does(&block)?;
     }

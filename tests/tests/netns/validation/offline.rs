@@ -14,7 +14,7 @@ fn a_validating_resolver_follows_an_offline_order_to_a_lone_restarted_agent_long
         }
         scene.cluster.start_node(2)?;
         let order =
-            "holdfast override set shop --pin us --for 1h --reason fire --offline-key offline.key";
+            "holdfast override set shop --pin us --for 1h --reason fire --offline-key override.key";
         reader(scene).does_until(order, |said| said.contains("taken"))?;
         awaits(scene, NAME, "A", &shop_at(scene.us.host.address))?;
         awaits_all_of(scene, "hf.test", "NOERROR")?;

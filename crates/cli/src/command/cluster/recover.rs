@@ -33,6 +33,9 @@ const STOP_OTHERS: &str =
 const ASK_AGAIN: &str = "try again in a few seconds; if this persists, the voters are alive and only this command cannot \
  reach them";
 
+const ADD_HOSTS: &str = "add new agents: holdfast cluster token, then holdfast join on each host \
+                         (after a manual setup: holdfast cluster add)";
+
 /// Arguments of `cluster recover`.
 #[derive(Debug, clap::Args)]
 pub(crate) struct Args {
@@ -97,12 +100,9 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             "next: remove the lost agents: holdfast region rebuild {region}; new agents in {region} \
              join its group automatically"
         ),
-        None if learners.is_empty() => {
-            "next: add new agents: holdfast cluster add, then holdfast cluster promote".to_owned()
-        }
+        None if learners.is_empty() => format!("next: {ADD_HOSTS}"),
         None => format!(
-            "members without a vote: {}\nnext: promote two more: holdfast cluster promote; add new \
-             agents: holdfast cluster add",
+            "members without a vote: {}\nnext: promote two more: holdfast cluster promote; {ADD_HOSTS}",
             learners.join(", ")
         ),
     };
@@ -299,7 +299,7 @@ fn advice(
         format!(
             "{name} has stopped and cannot continue alone: {why}\nbring back another agent with its \
              data directory, or restore all of them from backups taken at the same time \
-             (docs/guides/repair-an-agent.md)"
+             (docs/runbooks/lost-quorum.md)"
         )
     } else if has_most {
         let order = aimed(&format!("holdfast cluster recover {name} --force-new-cluster"), region);
