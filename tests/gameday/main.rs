@@ -10,6 +10,7 @@
 //! | `judge` | the rules that compare faults, observations and claims |
 //! | `operator` | traffic commands that overlap, and the answers that they must give |
 //! | `day`, `bench` | the test and the benchmark |
+//! | `lifecycle` | years of maintenance and disasters, handled by the manual |
 
 mod bench;
 mod claims;
@@ -17,6 +18,7 @@ mod day;
 mod deployment;
 mod faults;
 mod judge;
+mod lifecycle;
 mod observe;
 mod operator;
 mod parallel;
@@ -57,6 +59,8 @@ struct Args {
 enum Command {
     /// Measure the time from a fault until every agent has the new answer.
     Bench(bench::Options),
+    /// Upgrade, maintain and recover a cluster with the commands of the manual.
+    Lifecycle(lifecycle::Options),
 }
 
 fn main() -> Result<()> {
@@ -76,6 +80,7 @@ fn main() -> Result<()> {
     let result = match &args.command {
         None => day::run(&setup, &args.day, &mut random),
         Some(Command::Bench(options)) => bench::run(&setup, options, &mut random),
+        Some(Command::Lifecycle(options)) => lifecycle::run(&setup, options),
     };
     result.with_context(|| format!("the run with --seed {} failed", args.seed))
 }

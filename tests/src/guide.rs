@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 
+use crate::binary::workspace;
 use crate::lab::Host;
 use crate::machine::with_machines;
 use crate::poll;
@@ -18,6 +19,12 @@ pub const LIMIT: Duration = Duration::from_secs(40);
 pub struct Guide(pub &'static str);
 
 impl Guide {
+    /// Reads a page, such as `runbooks/lost-quorum`, so that an edit of it needs no new build.
+    pub fn read(page: &str) -> Result<Self> {
+        let text = std::fs::read_to_string(workspace().join(format!("docs/{page}.md")));
+        Ok(Self(text.with_context(|| format!("cannot read the page {page}"))?.leak()))
+    }
+
     /// The shell blocks of the section of this number, of which there are so many.
     pub fn steps<const N: usize>(self, section: u32) -> Result<[String; N]> {
         self.under(&format!("{section}."))

@@ -10,8 +10,13 @@ use crate::process::run;
 
 /// Builds the package and the archive in `dir`.
 pub fn pack(dir: &Path) -> Result<[PathBuf; 2]> {
+    pack_binary(&holdfast()?, dir)
+}
+
+/// As [`pack`], for another binary.
+pub fn pack_binary(binary: &Path, dir: &Path) -> Result<[PathBuf; 2]> {
     let mut command = Command::new(workspace().join("deploy/package"));
-    command.arg("--binary").arg(holdfast()?).arg("--output").arg(dir);
+    command.arg("--binary").arg(binary).arg("--output").arg(dir);
     let paths = run(&mut command)?.ok()?;
     let paths: Vec<PathBuf> = paths.lines().map(PathBuf::from).collect();
     paths.try_into().map_err(|paths| anyhow!("a package and an archive, not {paths:?}"))
