@@ -41,6 +41,21 @@ pub trait Consensus: Send + Sync + 'static {
     /// The state as this node knows it.
     fn view(&self) -> watch::Receiver<Arc<View>>;
 
+    /// Returns `true` if this node has no state, so that its view says nothing about the cluster.
+    fn is_empty(&self) -> bool {
+        false
+    }
+
+    /// Returns `true` if this node is empty, and does not form a group by itself.
+    fn awaits_data(&self) -> bool {
+        false
+    }
+
+    /// Returns `true` if this node takes a backup without a quorum, as the only voter.
+    fn restores_alone(&self) -> bool {
+        false
+    }
+
     /// What DNS answers from: that view, or what other members told since, where this node does not hear the leader.
     fn served(&self) -> Arc<View> {
         self.view().borrow().clone()

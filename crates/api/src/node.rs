@@ -330,3 +330,9 @@ pub trait VersionGate: Send + Sync + 'static {
     /// The same, after asking every member.
     async fn ask(&self) -> Option<Upgrade>;
 }
+
+/// How to repair an agent that has no data.
+pub const EMPTY_AGENT_ADVICE: &str = "a new agent gets its data when it has joined; if the data \
+    directory was lost, run `holdfast cluster remove NAME` on another host, reset this host and run \
+    `holdfast join` (docs/guides/maintain-a-cluster.md); if every host has lost its data, run \
+    `holdfast init --restore` (docs/runbooks/lost-cluster.md)";

@@ -10,6 +10,7 @@ pub(crate) mod client_certificate;
 pub(crate) mod concurrency_limit;
 pub(crate) mod connections;
 pub(crate) mod context;
+mod empty_agent;
 pub(crate) mod fair_semaphore;
 pub(crate) mod grpc_errors;
 mod grpc_health;
@@ -167,6 +168,7 @@ pub async fn serve(
     let service = ServiceBuilder::new()
         .layer(InterceptorLayer::new(gate))
         .layer(TokenExpiryLayer(auth.clone()))
+        .layer(empty_agent::EmptyAgentLayer(Arc::clone(&agreement)))
         .layer(RoutingLayer::new(&context, config.guests.clone()))
         .layer(AccessLayer::new(Arc::clone(&agreement), Arc::clone(&context.deps.offline), None))
         .layer(ExplainLayer)

@@ -54,6 +54,11 @@ pub(crate) fn stopped(node: &pb::Node) -> Option<&str> {
     (node.role() == pb::Role::Stopped).then_some(why)
 }
 
+/// Whether an agent has no data, and waits for a join or a restore.
+pub(crate) fn awaits_data(seen: &pb::GetClusterResponse) -> bool {
+    seen.node.iter().flat_map(|node| &node.readiness).any(|part| part.name == "data")
+}
+
 impl Survey {
     /// Whether a majority of the voters hears each other, as any member says.
     pub(crate) fn has_quorum(&self) -> bool {

@@ -139,6 +139,19 @@ pub struct GroupConfig {
     pub patience: Duration,
     /// A new group takes changes of people and programs only once it is [told to](crate::Group::open).
     pub opens_when_told: bool,
+    /// How this member gets its first state.
+    pub bootstrap: Bootstrap,
+}
+
+/// How a member with an empty data directory gets its first state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bootstrap {
+    /// The configured members form the group whenever all of them are empty.
+    Static,
+    /// A leader adds it.
+    Join,
+    /// It forms a group of one on request, or restores a backup alone.
+    OnRequest,
 }
 
 impl GroupConfig {
@@ -159,6 +172,7 @@ impl GroupConfig {
             founding: None,
             patience: Duration::from_secs(5),
             opens_when_told: false,
+            bootstrap: Bootstrap::Static,
         }
     }
 

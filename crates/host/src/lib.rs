@@ -2,6 +2,7 @@
 //!
 //! The client commands use this crate instead of the agent, which builds only on Linux.
 
+pub mod bootstrap;
 pub mod build_info;
 mod clock;
 pub mod mistakes;

@@ -102,7 +102,7 @@ impl BackupRestorer {
             missing_records: audit_after.length,
             reason,
         };
-        let (at, index, logic_version) = (place.at, place.index, self.group.logic_version());
+        let (at, index, logic_version) = (place.at, place.index, self.group.version_to_restore());
         let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup };
         let head = state.audit;
         let (state, added) = at_length(|| State::from_backup(state, &members, &order));
@@ -143,7 +143,7 @@ impl BackupRestorer {
             AuditLog::open(&folder.join("audit"), &config).map_err(not_stored)
         });
         let (log, _) = log?;
-        log.set_logic_version(self.group.logic_version());
+        log.set_logic_version(self.group.version_to_restore());
         if after != Head::EMPTY {
             log.set_head(after, 0).await.map_err(|halted| not_stored(halted.reason))?;
             log.rebase(after).await.map_err(|halted| not_stored(halted.reason))?;

@@ -2,6 +2,7 @@
 //! gate.
 
 pub(crate) mod auto_join;
+pub(crate) mod bootstrap;
 mod dns_addresses;
 pub(crate) mod leader_placement;
 pub(crate) mod leader_step_down;

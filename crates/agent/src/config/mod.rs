@@ -114,6 +114,8 @@ pub struct AgentConfig {
     pub barrier: Option<fake_partition::Barrier>,
     /// How the group began, if this is the configuration of a region tier; no file sets it.
     pub founding: Option<holdfast_consensus::Founding>,
+    /// Whether `holdfast init` created the file; such an agent founds its cluster only once.
+    pub from_init: bool,
 }
 
 /// Who an agent is.
@@ -391,7 +393,8 @@ impl AgentConfig {
             key: format!("--set {key}"),
             problem: format!("the file has no ${{{key}}}; check the spelling, or leave it out"),
         })?;
-        Ok(Self { shared: SharedConfig::of(&text), ..Self::parse(&text, path)? })
+        let from_init = holdfast_host::bootstrap::is_from_init(&text, path);
+        Ok(Self { from_init, shared: SharedConfig::of(&text), ..Self::parse(&text, path)? })
     }
 
     /// Checks a text that stands in `path`.

@@ -279,6 +279,7 @@ impl Raw {
             shared: super::SharedConfig::default(),
             barrier: None,
             founding: None,
+            from_init: false,
             renewal,
             node: self.node.check(base, &cluster)?,
             raft: self.raft.check(&cluster.members)?,

@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use holdfast_consensus::{GroupConfig, ListenAddresses, Member, Storage, Timings};
+use holdfast_consensus::{Bootstrap, GroupConfig, ListenAddresses, Member, Storage, Timings};
 
 use crate::config::{AgentConfig, InitialMember};
 
@@ -27,6 +27,19 @@ pub(crate) fn listens(config: &AgentConfig) -> Option<ListenAddresses> {
     Some(ListenAddresses { peer: peer.to_string(), api: api.to_string() })
 }
 
+/// How the agent gets its first state.
+pub(crate) fn bootstrap(config: &AgentConfig) -> Bootstrap {
+    if config.founding.is_some() {
+        Bootstrap::Static
+    } else if config.from_init && config.cluster.members.len() <= 1 {
+        Bootstrap::OnRequest
+    } else if config.cluster.begins_with(config.node.id) {
+        Bootstrap::Static
+    } else {
+        Bootstrap::Join
+    }
+}
+
 pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfig {
     let me = config.cluster.members.iter().find(|member| member.id == config.node.id);
     let api = me.map_or(config.listen.api, |member| member.api);
@@ -49,6 +62,7 @@ pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfi
     group.may_vote = config.node.roles.voter;
     group.snapshot_every = config.raft.snapshot_every;
     group.opens_when_told = true;
+    group.bootstrap = bootstrap(config);
     // Members that lag by less than a fifth of the way to the next snapshot catch up from the log.
     group.keep_entries = config.raft.snapshot_every / 5;
     group.peers = config

@@ -6,10 +6,9 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
 
 use holdfast_audit::{AuditLog, AuditStore};
-use holdfast_consensus::{Fatal, Group, GroupDeps, Groups, Member, RaftRole, Storage};
+use holdfast_consensus::{Fatal, Group, GroupDeps, Groups, RaftRole, Storage};
 use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Transfers};
 use holdfast_probe::{AddressPolicy, Prober};
 use holdfast_types::AgentId;
@@ -25,7 +24,7 @@ use crate::cluster::version_gate::UpgradeGate;
 use crate::config::AgentConfig;
 use crate::context::AgentContext;
 use crate::context::peers::Peers;
-use crate::context::raft_config::{group_config, member_of};
+use crate::context::raft_config::group_config;
 use crate::context::tasks::Tasks;
 use crate::failover::convergence::ConvergenceTracker;
 use crate::failover::dns_publisher;
@@ -44,9 +43,6 @@ use crate::supervisor::error::AgentError;
 use crate::supervisor::peer_router::{Parts, PeerRouter};
 use crate::supervisor::tiers::{GlobalTier, Tiers};
 use crate::zones::secondary_zones::SecondaryZones;
-
-/// The pause before a cluster that could not be formed is tried again.
-const FORM_PAUSE: Duration = Duration::from_millis(250);
 
 /// Where the audit chain is kept.
 #[derive(Debug, Clone)]
@@ -295,7 +291,8 @@ impl RunningAgent {
         crate::regions::zone_migration::begin(&context, config);
         self.begin_feed(config);
         crate::regions::config_sync::begin(&context, config);
-        self.begin_forming(config);
+        crate::cluster::bootstrap::begin(&context, config);
+        crate::regions::membership::begin(&context, config);
         self.enter(&config.node.region);
     }
 
@@ -326,21 +323,6 @@ impl RunningAgent {
                 "the audit log could not settle; peers hold its records"
             );
         }
-    }
-
-    /// Forms the cluster, if this agent is its first voter and is new. Every first voter has to run before it
-    /// succeeds, so it goes on in the background.
-    fn begin_forming(&self, config: &AgentConfig) {
-        if config.founding.is_some() {
-            return crate::regions::membership::begin(&self.context(), config);
-        }
-        let voters = config.cluster.members.iter().filter(|member| member.votes);
-        let members: Arc<Vec<Member>> = Arc::new(voters.map(member_of).collect());
-        if members.first().is_none_or(|first| first.id != config.node.id) {
-            return;
-        }
-        let (group, token) = (self.group.clone(), self.tasks.cancel_token());
-        self.tasks.supervise("form", move || form(group.clone(), members.clone(), token.clone()));
     }
 
     fn begin_observing(
@@ -456,27 +438,6 @@ impl RunningAgent {
         let token = self.tasks.cancel_token();
         self.tasks.supervise("converge", move || convergences.clone().run(token.clone()));
     }
-}
-
-/// Forms the group as soon as every first member answers, then has nothing more to do.
-async fn form(group: Group, members: Arc<Vec<Member>>, cancel: CancellationToken) {
-    loop {
-        let formed = tokio::select! {
-            biased;
-            () = cancel.cancelled() => return,
-            formed = group.initialize(&members) => formed,
-        };
-        match formed {
-            Ok(()) => break,
-            Err(error) => tracing::info!(%error, "the cluster is not formed yet"),
-        }
-        tokio::select! {
-            biased;
-            () = cancel.cancelled() => return,
-            () = tokio::time::sleep(FORM_PAUSE) => {}
-        }
-    }
-    cancel.cancelled().await;
 }
 
 fn switchboard_of(config: &AgentConfig, group: &Group) -> Arc<PeerRouter> {

@@ -257,7 +257,8 @@ impl AgentFacts {
         let fresh = bound.map(|bound| {
             crate::failover::stale_answers::part(bound, self.sources.answers.is_overdue())
         });
-        dns.into_iter().chain(fresh).chain(certificate).chain(others).chain(region).collect()
+        let parts = dns.into_iter().chain(fresh).chain(certificate).chain(others).chain(region);
+        parts.chain(crate::cluster::bootstrap::readiness(&self.sources.group)).collect()
     }
 
     /// What DNS answers from. Errors: why it answers SERVFAIL to every question.

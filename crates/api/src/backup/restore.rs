@@ -44,6 +44,14 @@ fn unfit(reason: &'static str, problem: String, next_step: &str) -> Refusal {
 }
 
 impl Restores {
+    /// Confirms with a quorum that the state is current, unless there is no group yet.
+    async fn current_index(&self, within: Duration) -> Result<u64, Refusal> {
+        if self.0.deps.agreement.restores_alone() {
+            return Ok(0);
+        }
+        Ok(self.0.read(within).await?.answers.index)
+    }
+
     /// Checks that this cluster can take a backup with this head.
     fn check_head(&self, head: &pb::RestoreHead) -> Result<(), Refusal> {
         let cluster = self.0.deps.facts.identity().cluster;
@@ -82,7 +90,10 @@ impl Restores {
         let state = at_length(|| holdfast_wire::snapshot::decode(&bytes));
         let state = state.map_err(|error| newer(format!("the state cannot be read: {error}")))?;
         let (view, needed) = (self.0.latest(), state.logic_version.max(BACKUP_RESTORE));
-        let in_force = view.answers.logic_version;
+        let in_force = match self.0.deps.agreement.restores_alone() {
+            true => State::LOGIC_VERSION,
+            false => view.answers.logic_version,
+        };
         if needed > in_force {
             let problem = format!("it needs cluster version {needed}, and {in_force} is in force");
             return Err(newer(problem).into());
@@ -112,7 +123,7 @@ impl RestoreService for Restores {
         let first = body.message().await?.unwrap_or_default();
         let head = first.head.ok_or_else(|| Refusal::field("head", "it is missing"))?;
         self.check_head(&head)?;
-        let index = self.0.read(within).await?.answers.index;
+        let index = self.current_index(within).await?;
         let after = head.audit_after.map(Head::from_proto).transpose().map_err(Refusal::from)?;
         let place = |pb::RestorePlace { generation, at_ms, index, term }| RestorePlace {
             generation,
@@ -141,7 +152,7 @@ impl RestoreService for Restores {
         request: Request<pb::CommitRestoreRequest>,
     ) -> Result<Response<pb::CommitRestoreResponse>, Status> {
         let call = Call::of(request)?;
-        let index = self.0.read(call.within).await?.answers.index;
+        let index = self.current_index(call.within).await?;
         self.0.deps.restorer.commit(call.body.generation).map_err(Refusal::from)?;
         Ok(at(index, pb::CommitRestoreResponse {}))
     }

@@ -54,6 +54,18 @@ impl Consensus for Group {
         Self::view(self)
     }
 
+    fn is_empty(&self) -> bool {
+        Self::is_empty(self)
+    }
+
+    fn awaits_data(&self) -> bool {
+        Self::awaits_data(self)
+    }
+
+    fn restores_alone(&self) -> bool {
+        Self::restores_alone(self)
+    }
+
     fn served(&self) -> Arc<View> {
         let (own, relayed) = (Self::view(self), self.relayed());
         let (own, relayed) = (own.borrow().clone(), relayed.borrow().clone());

@@ -219,6 +219,9 @@ impl Context {
         within: Duration,
     ) -> Result<Arc<View>, Status> {
         match Consistency::try_from(consistency) {
+            Ok(Consistency::Stale) if self.deps.agreement.is_empty() => {
+                return Err(super::empty_agent::refusal().into());
+            }
             Ok(Consistency::Stale) => {}
             Ok(Consistency::Linearizable | Consistency::Unspecified) => {
                 let stale = "consistency STALE is answered without a quorum";

@@ -10,6 +10,7 @@
 
 mod adaptive_timers;
 mod batches;
+mod bootstrap;
 mod clock;
 mod generation_change;
 mod log_repair;

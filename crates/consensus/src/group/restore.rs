@@ -12,9 +12,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use holdfast_state::Snapshot;
 use holdfast_state::backup::restoration::index_after;
 use holdfast_state::cluster::membership::Membership as Members;
+use holdfast_state::{Snapshot, State};
 use holdfast_types::{Generation, Timestamp};
 use openraft::vote::RaftLeaderId as _;
 use tokio_util::sync::CancellationToken;
@@ -61,7 +61,12 @@ impl Group {
     /// The members that a restored group would have. Errors: the group is not empty, or they change.
     pub fn members_to_restore(&self) -> Result<Members, RestoreError> {
         self.raft().map_err(RestoreError::Stopped)?;
-        empty_members(&self.0.machine)
+        self.sole_membership().map_or_else(|| empty_members(&self.0.machine), Ok)
+    }
+
+    /// The logic version that a restored group starts with, and the newest that its backup may have.
+    pub fn version_to_restore(&self) -> u32 {
+        if self.restores_alone() { State::LOGIC_VERSION } else { self.logic_version() }
     }
 
     /// Chooses the place at which a backup continues, beyond all that either group has reached.
@@ -107,7 +112,8 @@ impl Group {
         }
         let (link, machine) = (self.0.link.clone(), self.0.machine.clone());
         let storage = self.0.config.storage.clone();
-        Restoring { link, machine, storage, renewal: self.renewal() }.order(generation)
+        Restoring { link, machine, storage, renewal: self.renewal() }
+            .order(generation, self.sole_membership())
     }
 }
 
@@ -117,14 +123,14 @@ impl Restoring {
         let mut calls = self.link.generation.calls();
         let called = async { calls.wait_for(Option::is_some).await.ok().and_then(|call| *call) };
         let Some(Some(generation)) = stop.run_until_cancelled(called).await else { return };
-        if let Err(error) = self.order(generation) {
+        if let Err(error) = self.order(generation, None) {
             tracing::error!(%error, "the other members were restored, and this one cannot follow");
             self.link.dismissed.now();
             self.link.generation.hear(generation);
         }
     }
 
-    fn order(&self, generation: u64) -> Result<(), RestoreError> {
+    fn order(&self, generation: u64, alone: Option<Members>) -> Result<(), RestoreError> {
         let life = &self.link.generation;
         if life.ordered_restore() == Some(generation) {
             return Ok(());
@@ -132,7 +138,8 @@ impl Restoring {
         if life.staged() != Some(generation) {
             return Err(RestoreError::NotStaged);
         }
-        let members = raft_members(&empty_members(&self.machine)?)?;
+        let members = alone.map_or_else(|| empty_members(&self.machine), Ok)?;
+        let members = raft_members(&members)?;
         let (meta, _) = rt::at_length(|| seed(&self.storage))?;
         let reached = self.link.promises.durable();
         let is_beyond = |last: LogId| *last.leader_id > reached.term && last.index > reached.index;

@@ -131,6 +131,7 @@ impl Group {
         let link = link(&config, seams, &identity, blank)?;
         let restored = restoration::carry_out(&link.generation, &config.storage, &*io).await;
         restored.map_err(|error| storage_error(&config, "the staged backup", error))?;
+        let fresh = fresh && link.generation.restored().is_none();
         let snapshots = SnapshotIo::of(&config.storage);
         let mut snapshot = None;
         if fresh {

@@ -61,6 +61,7 @@ fn meant(base: &Path) -> AgentConfig {
         shared: SharedConfig::default(),
         barrier: None,
         founding: None,
+        from_init: false,
         oidc: None,
         console: None,
         renewal: CertificateRenewal::default(),

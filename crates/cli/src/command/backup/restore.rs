@@ -31,7 +31,7 @@ use crate::failure::Failure;
 use crate::humanize;
 use crate::progress::Progress;
 use crate::session::{Outcome, Session};
-use crate::survey::{PATIENCE, Survey, cluster_of, survey};
+use crate::survey::{PATIENCE, Survey, awaits_data, cluster_of, survey};
 
 /// The time in which the members have to start again and to elect a leader.
 const RESTART: Duration = Duration::from_secs(60);
@@ -239,6 +239,7 @@ fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
             Ok(seen) if seen.generation != generation => {
                 return waits(format!("{name} is not on the cluster's generation"));
             }
+            Ok(seen) if least == 0 && survey.members.len() == 1 && awaits_data(seen) => {}
             Ok(seen) if !seen.quorum || seen.leader == 0 => {
                 return waits(format!("{name} has no quorum"));
             }

@@ -28,7 +28,7 @@ use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::note;
 use crate::session::Session;
-use crate::survey::cluster_of;
+use crate::survey::{awaits_data, cluster_of};
 
 /// Validates the text of an agent's configuration. The parser is in the agent, which this crate lacks.
 pub type CheckConfig = fn(&str, &Path) -> Result<(), String>;
@@ -75,6 +75,9 @@ async fn start(
         let own = client.only(api, Duration::from_secs(2))?;
         let problem = match (cluster_of(&own, false).await, &manual) {
             (Ok(seen), _) if is_ready(&seen.value) => return Ok(seen.value),
+            (Ok(seen), _) if awaits_data(&seen.value) && !files.is_unfinished() => {
+                return Err(lost_data(files));
+            }
             (Ok(_), _) => "it runs, but has not taken its place in the cluster".to_owned(),
             (Err(_), Some(why)) => {
                 let config = files.path(files::CONFIG);
@@ -98,6 +101,15 @@ async fn start(
         }
         sleep(POLL_EVERY).await;
     }
+}
+
+fn lost_data(files: &Files<'_>) -> Failure {
+    Failure::error("this host was set up before, and has lost its data").next(format!(
+        "run `holdfast cluster remove NAME` on another host; then stop the agent here, move {} and \
+         {} away, and run `holdfast join`, or `holdfast init --restore` if no host has data",
+        files.args.dir.display(),
+        files.args.data_dir.display()
+    ))
 }
 
 /// A request id for one change; a command makes several.

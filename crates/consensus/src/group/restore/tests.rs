@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_state::State;
 use holdfast_state::backup::restoration::{RestoreOrder, RestoredBackup};
 
 use super::*;
-use crate::log_store::MemoryDisk;
+use crate::config::{Bootstrap, GroupConfig};
+use crate::log_store::{MemoryDisk, SyncPolicy};
 use crate::testing::person;
 use crate::testing_net::{Cluster, member};
 
@@ -161,4 +161,25 @@ async fn an_agent_of_the_lost_group_stops_when_it_meets_the_restored_one() {
     assert!(cluster.group(3).is_dismissed());
     let leader = cluster.leader_among(&[1, 2]).await;
     cluster.declare(leader, 4).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_founder_restores_without_forming_a_group_first() {
+    let (_, backup) = lost().await;
+    let mut cluster = Cluster::new(1, SyncPolicy::Immediate);
+    for bootstrap in [Bootstrap::Static, Bootstrap::Join] {
+        let config = GroupConfig { bootstrap, ..cluster.config(1) };
+        cluster.try_start(config).await.expect("it starts");
+        assert!(cluster.group(1).members_to_restore().is_err(), "{bootstrap:?}");
+        cluster.stop(1).await;
+    }
+    let config = GroupConfig { bootstrap: Bootstrap::OnRequest, ..cluster.config(1) };
+    cluster.try_start(config).await.expect("it starts");
+    let generation = stage(&cluster, &backup).await;
+    assert!(cluster.group(1).awaits_data(), "staging changes nothing");
+
+    cluster.group(1).commit_restore(generation).expect("it is staged");
+    renew(&mut cluster, 1).await;
+    cluster.declare(cluster.leader().await, 4).await;
+    cluster.wait_view(1, |view| view.zones.len() == 4).await;
 }

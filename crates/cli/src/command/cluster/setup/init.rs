@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 
 use holdfast_backup::AgeIdentity;
+use holdfast_host::bootstrap::PERMIT;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_types::ResourceName;
 use holdfast_types::logic_version::EXEMPT_OUTAGES;
@@ -19,6 +20,7 @@ use super::files::{self, ADMINS, Files, OFFLINE, set};
 use super::host::{Host, unchanged};
 use super::{CheckConfig, failed, progress, request_id, zone};
 use crate::client::{Client, rpc};
+use crate::command::access::ca::store::put;
 use crate::command::access::ca::{CERT_MODE, KEY_MODE};
 use crate::command::cluster::reusable_token::{self, Terms};
 use crate::failure::Failure;
@@ -117,6 +119,7 @@ fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Tabl
     set(&mut config, "listen", "http", "127.0.0.1:7480");
     set(&mut config, "backup", "encrypt_to", vec![backup.recipient().to_string()]);
     set(&mut config, "offline", "keys", vec![override_public.to_string()]);
+    put(&[(&args.host.data_dir.join(PERMIT), "", CERT_MODE)])?;
     files.commit(config, &host, check)
 }
 

@@ -1,0 +1,17 @@
+//! The files by which `holdfast init` lets its agent found a cluster exactly once.
+//!
+//! The permission is a file in the data directory, so a lost disk takes it along.
+
+use std::path::Path;
+
+/// The file in the data directory that permits founding. The agent deletes it afterwards.
+pub const PERMIT: &str = "bootstrap";
+
+/// Returns `true` if `holdfast init` created the configuration `text`, which is stored at `path`.
+///
+/// Tools that rewrite TOML drop the comment, so the files beside it count too.
+pub fn is_from_init(text: &str, path: &Path) -> bool {
+    let is_beside = |name: &&str| path.with_file_name(name).exists();
+    text.contains("# Created by `holdfast init`.")
+        || ["join.token", "operator.pem", "tls/agent.pem"].iter().all(is_beside)
+}
