@@ -1,5 +1,7 @@
 //! Asks every member how it sees the cluster and itself, all at once: what `cluster status` shows and `doctor` judges.
 
+pub(crate) mod rivals;
+
 use std::time::Duration;
 
 use futures_util::future::join_all;

@@ -1,12 +1,22 @@
 //! A member that has no state yet, or has lost it.
 
+use std::time::Duration;
+
 use holdfast_state::cluster::membership::Membership;
 
 use super::Group;
 use crate::config::Bootstrap;
 use crate::log_store::LogStore;
 
+/// How long a message of another cluster of the same name is reported.
+pub(super) const RIVAL_REMEMBERED: Duration = Duration::from_secs(30);
+
 impl Group {
+    /// Returns `true` if another cluster of the same name counts this agent as its member.
+    pub fn has_rival(&self) -> bool {
+        self.0.rival.lately()
+    }
+
     /// Returns `true` if this member has no state, so that its view says nothing about the cluster.
     pub fn is_empty(&self) -> bool {
         let has_members = !self.view().borrow().members.is_empty();

@@ -97,6 +97,8 @@ struct Inner {
     /// Keeps the status channel open after the group has ended.
     _status_sender: watch::Sender<GroupStatus>,
     heard: Arc<Heard>,
+    /// The last message of a group that knows this member with another data directory.
+    rival: Heard,
     denials: Denials,
     /// The latest round trips to the other members.
     samples: adaptive_timers::Samples,

@@ -383,6 +383,8 @@ impl Group {
             // It asked the others at its start, and none of them answered then. Once it is started again, it looks on.
             if self.0.log.as_ref().is_some_and(|log| log.last_index() == 0) {
                 self.0.machine.halt_for_now(text.clone());
+            } else {
+                self.0.rival.now();
             }
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }

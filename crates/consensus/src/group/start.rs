@@ -368,6 +368,7 @@ impl Parts {
             status,
             _status_sender: sender,
             heard,
+            rival: Heard::new(super::bootstrap::RIVAL_REMEMBERED),
             denials: Denials::default(),
             samples: super::adaptive_timers::Samples::default(),
             relayed,

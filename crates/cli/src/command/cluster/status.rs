@@ -14,7 +14,7 @@ use crate::failure::Failure;
 use crate::output::{Cell, Page, Table, Tone, json as told};
 use crate::placement::{duties, has_roles, weakness};
 use crate::session::{Outcome, Session};
-use crate::survey::{Margin, Member, Survey, dismissal, survey};
+use crate::survey::{Margin, Member, Survey, dismissal, rivals, survey};
 use crate::{clock, humanize};
 
 /// A certificate that ends this soon is marked.
@@ -33,6 +33,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let survey = survey(&session.client()?, false).await?;
     session.out.page(&page(&survey, clock::now().0))?;
     let well = survey.cluster.quorum
+        && rivals::conflict(&survey).is_none()
         && survey.members.iter().all(|member| {
             member
                 .answer
@@ -177,6 +178,7 @@ fn certificate_cell(expires_at_ms: Option<u64>, now: u64) -> Cell {
 
 fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings = Vec::new();
+    warnings.extend(rivals::conflict(survey).map(|text| format!("{text}; {}", rivals::ADVICE)));
     if let Some((text, next)) = dismissal(&survey.cluster) {
         warnings.push(format!("{text}; {next}"));
     } else if !survey.cluster.quorum {

@@ -14,7 +14,7 @@ use crate::command::cluster::finalize_upgrade::{is_held_back, left_behind, pendi
 use crate::command::cluster::unfinished;
 use crate::failure::Failure;
 use crate::humanize;
-use crate::survey::{Margin, Member, Survey, awaits_data, dismissal};
+use crate::survey::{Margin, Member, Survey, awaits_data, dismissal, rivals};
 
 const DAY_MS: u64 = 86_400_000;
 /// A replica that is further behind is a warning.
@@ -70,6 +70,9 @@ pub(super) fn members(survey: &Survey) -> Vec<Finding> {
 pub(super) fn quorum(survey: &Survey) -> Vec<Finding> {
     let cluster = &survey.cluster;
     let stopped = || survey.members.iter().any(|member| member.stopped().is_some());
+    if let Some(text) = rivals::conflict(survey) {
+        return vec![Finding::bad("quorum", text, rivals::ADVICE)];
+    }
     if awaits_data(cluster) {
         let text = "no agent that responds has the cluster's data";
         return vec![Finding::bad("quorum", text, "run `holdfast doctor` on another host")];
@@ -196,6 +199,7 @@ fn next_step(part: &str, detail: &str, member: &str) -> String {
             format!("free disk space on {member} before you restart it: df -h, dmesg")
         }
         "freshness" => "bring a majority of the voters back: holdfast cluster status".to_owned(),
+        "cluster" => rivals::ADVICE.to_owned(),
         "data" => format!("let {member} rejoin: docs/guides/maintain-a-cluster.md"),
         "audit" => format!("check the disk of {member}: df -h, dmesg"),
         _ => format!("check the log of {member}"),

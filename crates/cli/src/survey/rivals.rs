@@ -1,0 +1,68 @@
+//! Detects agents that run separate clusters under one name.
+
+use holdfast_wire::pb::v1 as pb;
+
+use super::Survey;
+
+/// How to end up with one cluster.
+pub(crate) const ADVICE: &str = "compare them with `holdfast status --endpoint HOST:PORT`; stop the \
+    agents of the one that you give up, and let them rejoin: docs/guides/maintain-a-cluster.md";
+
+/// Describes the conflict, if the surveyed agents belong to more than one cluster.
+pub(crate) fn conflict(survey: &Survey) -> Option<String> {
+    let answers = survey.members.iter().filter_map(|member| member.answer.as_ref().ok());
+    let rival = answers.chain(&survey.strangers).find(|seen| are_rivals(&survey.cluster, seen))?;
+    Some(format!(
+        "two clusters are named {}, and both accept changes: {}; {}",
+        rival.cluster,
+        describe(&survey.cluster)?,
+        describe(rival)?
+    ))
+}
+
+fn leader(seen: &pb::GetClusterResponse) -> Option<&pb::Member> {
+    seen.members.iter().find(|member| seen.quorum && member.id == seen.leader)
+}
+
+fn describe(seen: &pb::GetClusterResponse) -> Option<String> {
+    let leader = leader(seen)?;
+    let names: Vec<&str> = seen.members.iter().map(|member| member.name.as_str()).collect();
+    Some(format!("{} ({}) leads {}", leader.name, leader.api_address, names.join(", ")))
+}
+
+/// Two views from around an election differ in their leaders too, but each lists both as members.
+fn are_rivals(one: &pb::GetClusterResponse, other: &pb::GetClusterResponse) -> bool {
+    let Some((first, second)) = leader(one).zip(leader(other)) else { return false };
+    let lists = |seen: &pb::GetClusterResponse, leader: &pb::Member| {
+        seen.members.iter().any(|member| member.id == leader.id && member.name == leader.name)
+    };
+    let is_same_name = one.cluster == other.cluster && one.group == other.group;
+    is_same_name && !(lists(one, second) && lists(other, first))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn view(leader: u64, members: &[u64]) -> pb::GetClusterResponse {
+        let member = |&id| pb::Member { id, name: format!("ns{id}"), ..Default::default() };
+        let members = members.iter().map(member).collect();
+        pb::GetClusterResponse { leader, quorum: true, members, ..Default::default() }
+    }
+
+    #[test]
+    fn elections_and_lagging_members_are_not_a_second_cluster() {
+        let cluster = view(2, &[1, 2, 3]);
+        for (other, expected) in [
+            (view(1, &[1]), true),
+            (view(4, &[1, 4, 5]), true),
+            (view(1, &[1, 2, 3]), false),
+            (view(2, &[1]), false),
+            (view(0, &[]), false),
+            (pb::GetClusterResponse { quorum: false, ..view(1, &[1]) }, false),
+        ] {
+            assert_eq!(are_rivals(&cluster, &other), expected, "{other:?}");
+            assert_eq!(are_rivals(&other, &cluster), expected, "{other:?}");
+        }
+    }
+}
