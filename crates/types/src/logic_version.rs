@@ -225,6 +225,8 @@ pub const EXPECTED_DOWNTIME: u32 = 19;
 pub const FAILURE_RATIO: u32 = 19;
 /// A zone that declares no name servers has the agents of its group.
 pub const MEMBER_NAME_SERVERS: u32 = 19;
+/// Backups in a directory of a removed agent leave the ledger.
+pub const LOST_BACKUPS: u32 = 19;
 /// Only a host name that a declaration adds inherits the addresses of removed endpoints.
 pub const NEW_NAMES_INHERIT: u32 = 19;
 /// The pipeline decides from override records; traffic commands are atomic, evacuations are

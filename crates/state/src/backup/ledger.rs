@@ -104,6 +104,13 @@ pub struct BackupEntry {
     pub passed: Option<bool>,
 }
 
+impl BackupEntry {
+    /// Returns `true` if the store is a directory, and neither a bucket nor a command.
+    fn is_in_directory(&self) -> bool {
+        !self.store.contains("://") && !self.store.starts_with("command ")
+    }
+}
+
 /// A turn in which an agent could not write a backup, or not delete old ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupFailure {
@@ -209,6 +216,26 @@ impl BackupLedger {
     /// Returns the newest backup.
     pub fn newest(&self) -> Option<&BackupEntry> {
         self.entries.last()
+    }
+
+    /// Removes and returns the backups that exist only on the hosts of lost agents, oldest first.
+    pub fn remove_lost(&mut self, is_lost: impl Fn(&str) -> bool) -> Vec<BackupEntry> {
+        let is_gone = |entry: &BackupEntry| {
+            is_lost(&entry.agent) && entry.is_in_directory() && !self.is_shared(&entry.store)
+        };
+        let (gone, kept) = self.entries.iter().cloned().partition(is_gone);
+        self.entries = kept;
+        gone
+    }
+
+    /// Returns `true` if an agent has continued or rehearsed another agent's backup in this store.
+    fn is_shared(&self, store: &str) -> bool {
+        let continued = self.entries.iter().map(|entry| (&entry.agent, &entry.follows));
+        let rehearsed = self.proven.iter().map(|rehearsal| (&rehearsal.agent, &rehearsal.name));
+        continued.chain(rehearsed).any(|(reader, name)| {
+            let read = self.entries.iter().find(|entry| entry.name == *name);
+            read.is_some_and(|entry| entry.store == store && entry.agent != *reader)
+        })
     }
 
     /// Returns the last rehearsal.

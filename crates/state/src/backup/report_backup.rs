@@ -7,6 +7,7 @@ use alloc::vec::Vec;
 
 use holdfast_ops::alert::{AlertFamily, AlertKey};
 use holdfast_types::id::AgentId;
+use holdfast_types::logic_version::LOST_BACKUPS;
 use holdfast_types::time::Timestamp;
 
 use crate::backup::ledger::{
@@ -59,14 +60,20 @@ impl State {
         Ok(Reply::Done)
     }
 
-    /// Forgets the schedules of agents that the group no longer has.
+    /// Forgets the schedules and the local backups of agents that the group no longer has.
     pub(crate) fn forget_schedules(&mut self) {
         let agents = &self.data.agents;
         let is_gone = |name: &str| agents.values().all(|one| one.agent.name.as_str() != name);
         let gone = self.data.backups.schedules.iter().filter(|one| is_gone(&one.agent));
         let (gone, at) = (Vec::from_iter(gone.map(|one| one.agent.clone())), self.data.at);
+        let forgets_backups = self.data.logic_version >= LOST_BACKUPS;
         for agent in gone {
             let ledger = Arc::make_mut(self.data.unindexed().backups);
+            if forgets_backups && let Some(newest) = ledger.remove_lost(|name| name == agent).pop()
+            {
+                // The replacement is due at once, but gets time to finish before an alert.
+                ledger.since = ledger.since.max(newest.taken_at);
+            }
             ReportContext { ledger, agent, at, news: Vec::new() }.plan(None);
         }
     }

@@ -16,6 +16,7 @@ use crate::options::StaleArgs;
 use crate::output::{Cell, Page, Table, Tone, fact, json, shown};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::read;
+use crate::survey::{HEARD_WITHIN_MS, Survey, awaits_data, survey};
 
 /// What is said of a cluster without a schedule, and the next step.
 pub(crate) const UNPLANNED: (&str, &str) = (
@@ -94,8 +95,10 @@ pub(super) async fn list(args: &StaleArgs, session: &Session) -> Outcome {
 
 pub(super) async fn status(args: &StatusArgs, session: &Session) -> Outcome {
     let answer = fetch(&session.client()?, args.stale).await?;
-    let (ledger, now) = record_in(&answer)?;
-    let concerns = concerns(&ledger, now);
+    let (mut ledger, now) = record_in(&answer)?;
+    let survey = survey(&session.client()?, false).await.ok();
+    let lost = survey.and_then(|survey| discount_lost(&mut ledger, &survey));
+    let concerns: Vec<Concern> = lost.into_iter().chain(concerns(&ledger, now)).collect();
     let is_well = concerns.is_empty() && ledger.every().is_some() && ledger.newest().is_some();
     let told = concerns.iter().map(|it| json!({ "problem": it.text, "next_step": it.next }));
     let mut data = json::of(&answer);
@@ -143,6 +146,29 @@ fn facts(ledger: &BackupLedger, now: Timestamp) -> Vec<(&'static str, String)> {
 pub(crate) fn last_rehearsal(ledger: &BackupLedger, now: Timestamp) -> String {
     ledger.rehearsed().map_or("no backup was ever rehearsed".into(), |last| {
         format!("{} ago, {}", humanize::since(now.0, last.at.0), rehearsed(&last.to_proto()))
+    })
+}
+
+/// Leaves out the backups on hosts that are gone or empty. Returns a concern if the newest is one.
+pub(crate) fn discount_lost(ledger: &mut BackupLedger, survey: &Survey) -> Option<Concern> {
+    let is_present = |name: &str| {
+        let member = survey.members.iter().find(|member| member.listed.name == name);
+        member.is_some_and(|member| match &member.answer {
+            Ok(seen) => !awaits_data(seen),
+            // This client may be unable to reach a host that the leader hears.
+            Err(_) => member.listed.last_heard_ms.is_some_and(|ago| ago <= HEARD_WITHIN_MS),
+        })
+    };
+    let newest = ledger.newest()?.clone();
+    let lost = ledger.remove_lost(|agent| !is_present(agent));
+    lost.contains(&newest).then(|| Concern {
+        is_grave: ledger.newest().is_none(),
+        text: format!(
+            "the last backup does not count: it exists only on {}, which is unavailable",
+            newest.agent
+        ),
+        next: "take one now with `holdfast backup create FILE`, and store backups outside the \
+               cluster: docs/guides/schedule-backups.md",
     })
 }
 

@@ -194,3 +194,29 @@ fn the_record_is_bounded() {
     (0..110).for_each(|hour| site.takes(hour * HOUR, 1));
     assert_eq!(site.state.data.backups.entries.len(), BackupLedger::MOST_ENTRIES);
 }
+
+#[test]
+fn a_backup_on_a_removed_host_is_taken_again() {
+    let mut site = Site::new();
+    site.takes(5 * HOUR, 1);
+    assert!(!site.claims(5 * HOUR + 1, 2));
+    assert!(site.apply(5 * HOUR + 2, Command::RemoveAgent { id: AgentId(1) }));
+    assert!(site.claims(5 * HOUR + 3, 2));
+    assert_eq!(site.state.data.backups.newest(), None);
+    assert!(site.firing().is_empty());
+}
+
+#[test]
+fn backups_in_shared_stores_outlive_their_host() {
+    let mut site = Site::new();
+    site.takes(0, 1);
+    site.takes(HOUR, 2);
+    for (store, follows, lost) in
+        [("/b", "", 1), ("/b", "b0", 0), ("s3://b", "", 0), ("command put", "", 0)]
+    {
+        let mut ledger = BackupLedger::clone(&site.state.data.backups);
+        ledger.entries[0].store = store.into();
+        ledger.entries[1].follows = follows.into();
+        assert_eq!(ledger.remove_lost(|agent| agent == "a1").len(), lost, "{store} {follows}");
+    }
+}

@@ -6,20 +6,34 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
 use crate::client::{Client, backups};
-use crate::command::backup::schedule::{UNPLANNED, concerns, last_rehearsal, record_in};
+use crate::command::backup::schedule::{
+    Concern, UNPLANNED, concerns, discount_lost, last_rehearsal, record_in,
+};
 use crate::humanize;
 use crate::stale_reads::read_in_silence;
+use crate::survey::Survey;
 
 const CHECK: &str = "backups";
 
 /// Is there a young backup, and can it be restored? Other checks say why the cluster cannot be read.
-pub(super) async fn judge(client: &Client) -> Vec<Finding> {
+pub(super) async fn judge(client: &Client, survey: &Survey) -> Vec<Finding> {
     let answer = read_in_silence(client, "read backups", true, async |channel, consistency| {
         let message = pb::GetBackupsRequest { consistency, group: 0 };
         backups(channel).get_backups(client.request(message)).await
     });
     let record = answer.await.and_then(|(answer, _)| record_in(&answer));
-    record.map(|(ledger, now)| findings(&ledger, now)).unwrap_or_default()
+    let Ok((mut ledger, now)) = record else { return Vec::new() };
+    match discount_lost(&mut ledger, survey) {
+        Some(lost) => [lost].into_iter().chain(concerns(&ledger, now)).map(finding).collect(),
+        None => findings(&ledger, now),
+    }
+}
+
+fn finding(concern: Concern) -> Finding {
+    match concern.is_grave {
+        true => Finding::bad(CHECK, concern.text, concern.next),
+        false => Finding::warning(CHECK, concern.text, concern.next),
+    }
 }
 
 fn findings(ledger: &BackupLedger, now: Timestamp) -> Vec<Finding> {
@@ -27,11 +41,7 @@ fn findings(ledger: &BackupLedger, now: Timestamp) -> Vec<Finding> {
     let Some(schedule) = ledger.schedules.first() else {
         return vec![Finding::warning(CHECK, UNPLANNED.0, UNPLANNED.1)];
     };
-    let found = concerns(ledger, now).into_iter().map(|concern| match concern.is_grave {
-        true => Finding::bad(CHECK, concern.text, concern.next),
-        false => Finding::warning(CHECK, concern.text, concern.next),
-    });
-    let mut found: Vec<Finding> = found.collect();
+    let mut found: Vec<Finding> = concerns(ledger, now).into_iter().map(finding).collect();
     if found.is_empty() {
         let Some(newest) = ledger.newest() else {
             let text = "no backup exists yet; the first backup is due";

@@ -161,7 +161,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(guardrails::judge(&mut source.apart(), &survey.cluster).await);
     findings.extend(plans::judge(&source.apart()).await);
-    findings.extend(backups::judge(&source.apart()).await);
+    findings.extend(backups::judge(&source.apart(), &survey).await);
     findings.extend(retention::judge(&source.apart()).await);
     let listed = zone::list(&client.apart(), true).await;
     let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
