@@ -97,7 +97,20 @@ impl ContextFile {
 
     /// The context that is meant: the one named, else the default one where it exists, else none.
     fn chosen(options: &Options) -> Result<Self, Failure> {
-        context_path(options).map_or_else(|| Ok(Self::default()), |path| Self::read(&path))
+        match context_path(options) {
+            Some(path) => Self::read(&path),
+            None if options.endpoint.is_empty() => Ok(Self::of_trial().unwrap_or_default()),
+            None => Ok(Self::default()),
+        }
+    }
+
+    /// The context of this host's agent if it runs without TLS, as the package's trial agent does.
+    fn of_trial() -> Option<Self> {
+        let path = Path::new(SYSTEM_CONTEXT).with_file_name("holdfast.toml");
+        let config: toml::Table = std::fs::read_to_string(path).ok()?.parse().ok()?;
+        let plaintext = config.get("tls")?.get("insecure_plaintext")?.as_bool()?;
+        let endpoints = vec![config.get("listen")?.get("api")?.as_str()?.to_owned()];
+        plaintext.then(|| Self { endpoints, plaintext, ..Self::default() })
     }
 }
 

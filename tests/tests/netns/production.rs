@@ -81,6 +81,10 @@ fn three_empty_hosts_reach_a_failover_that_unbound_follows_in_six_commands() -> 
     let mut eu = Site::start(&mut lab, ("eu", EU), dir.path(), None)?;
     let _us = Site::start(&mut lab, ("us", US), dir.path(), None)?;
 
+    for trial in [ns1, ns2] {
+        trial.sh("systemctl enable --now holdfast")?;
+        poll::until("the trial agent", LIMIT, || trial.sh("holdfast status"))?;
+    }
     let [init] = PAGE.steps(2)?;
     let created = ns1.sh(&init)?;
     let token = token_in(&created)?;

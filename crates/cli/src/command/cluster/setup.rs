@@ -13,6 +13,7 @@ pub mod init;
 pub mod join;
 mod removal;
 mod systemd;
+mod trial;
 mod zone;
 
 use std::path::Path;

@@ -44,7 +44,7 @@ const OWN: [&str; 10] = [
     OPERATOR[1],
 ];
 /// The configuration that the package installs.
-const SAMPLE: &str = include_str!("../../../../../../deploy/holdfast.toml");
+pub(super) const SAMPLE: &str = include_str!("../../../../../../deploy/holdfast.toml");
 
 /// The configuration directory, locked against other commands.
 #[derive(Debug)]
@@ -102,7 +102,7 @@ impl<'a> Files<'a> {
                 return Err(refused(format!("{dir}/{CONFIG} already configures an agent")));
             }
         }
-        if self.args.data_dir.join("raft").exists() {
+        if self.args.data_dir.join("raft").exists() && !super::trial::is_replaceable(self)? {
             return Err(refused(format!("{data} holds the data of an agent")));
         }
         match OWN.iter().find(|name| !self.is_unfinished() && self.path(name).exists()) {
@@ -212,6 +212,7 @@ impl<'a> Files<'a> {
             Failure::usage(format!("these options do not give a valid configuration: {why}"))
                 .next("correct them, and repeat this command")
         })?;
+        super::trial::retire(self)?;
         self.write(CONFIG, &text, CERT_MODE)?;
         Ok(config)
     }

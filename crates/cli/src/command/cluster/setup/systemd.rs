@@ -19,8 +19,8 @@ const BINARY: &str = "/usr/local/bin/holdfast";
 const UNIT_FILE: &str = "/etc/systemd/system/holdfast.service";
 const DROP_INS: &str = "/etc/systemd/system/holdfast.service.d";
 
-/// Starts the agent. Returns the reason if the operator has to start it instead.
-pub(super) fn start(files: &Files<'_>) -> Result<Option<&'static str>, Failure> {
+/// Returns the reason if this command cannot manage the service.
+fn unmanaged(files: &Files<'_>) -> Option<&'static str> {
     let reasons = [
         (files.args.no_systemd, "--no-systemd was given"),
         (
@@ -30,7 +30,21 @@ pub(super) fn start(files: &Files<'_>) -> Result<Option<&'static str>, Failure> 
         (!rustix::process::geteuid().is_root(), "only root can start the service"),
         (!Path::new("/run/systemd/system").is_dir(), "this host does not run systemd"),
     ];
-    if let Some((_, why)) = reasons.into_iter().find(|(applies, _)| *applies) {
+    reasons.into_iter().find_map(|(applies, why)| applies.then_some(why))
+}
+
+/// Whether the service runs, and this command can stop it.
+pub(super) fn is_active(files: &Files<'_>) -> bool {
+    unmanaged(files).is_none() && run("systemctl", &["is-active", "holdfast.service"]).is_ok()
+}
+
+pub(super) fn stop() -> Result<(), Failure> {
+    run("systemctl", &["stop", "holdfast.service"])
+}
+
+/// Starts the agent. Returns the reason if the operator has to start it instead.
+pub(super) fn start(files: &Files<'_>) -> Result<Option<&'static str>, Failure> {
+    if let Some(why) = unmanaged(files) {
         return Ok(Some(why));
     }
     progress("starting holdfast.service");
