@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use holdfast_host::variables::ConfigVariable;
 use holdfast_state::cluster::agent_roles::AgentRoles;
@@ -28,7 +29,7 @@ pub enum ServerCommand {
 #[derive(Debug, clap::Args)]
 pub struct InitArgs {
     /// Create this DNS zone, with each agent as one of its name servers.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", conflicts_with = "backups")]
     pub zone: Option<DnsName>,
     /// Number of hosts that the cluster will have; the token admits all but this one.
     #[arg(long, default_value_t = 3, value_name = "NUMBER", value_parser = clap::value_parser!(u32).range(2..=33))]
@@ -36,6 +37,8 @@ pub struct InitArgs {
     /// Name of the cluster [default: holdfast].
     #[arg(long, value_name = "NAME")]
     pub cluster: Option<String>,
+    #[command(flatten)]
+    pub restore: RestoreArgs,
     #[command(flatten)]
     pub host: HostArgs,
 }
@@ -53,7 +56,29 @@ pub struct JoinClusterArgs {
     #[arg(long, value_name = "ROLE,..", value_parser = roles, default_value = "voter,prober,dns")]
     pub roles: AgentRoles,
     #[command(flatten)]
+    pub restore: RestoreArgs,
+    #[command(flatten)]
     pub host: HostArgs,
+}
+
+/// The options with which `init` and `join` restore a lost cluster.
+#[derive(Debug, clap::Args)]
+pub struct RestoreArgs {
+    /// Restore from this backup or directory of backups; repeatable. `join` restores its region's group.
+    #[arg(long = "restore", value_name = "PATH")]
+    pub backups: Vec<PathBuf>,
+    /// The lost cluster's keep-offline directory; `init --restore` requires it.
+    #[arg(long, value_name = "DIR", requires = "backups")]
+    pub keys: Option<PathBuf>,
+    /// Reason for the restore, recorded in the audit log.
+    #[arg(long, value_name = "TEXT", requires = "backups")]
+    pub reason: Option<String>,
+    /// Pause automatic failover for this long after the restore.
+    #[arg(long, value_name = "DURATION", value_parser = crate::humanize::parse_duration, requires = "backups")]
+    pub pause: Option<Duration>,
+    /// Restore even if the files lack the earliest audit records; the audit log then starts later.
+    #[arg(long, requires = "backups")]
+    pub without_older_audit: bool,
 }
 
 /// The options that `init` and `join` share.

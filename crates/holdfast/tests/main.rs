@@ -6,6 +6,7 @@ mod daily;
 mod declared;
 mod explain;
 mod foresight;
+mod founding;
 mod guard;
 mod habits;
 mod import;

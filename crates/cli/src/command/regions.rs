@@ -5,6 +5,7 @@ mod open_alerts;
 mod own_zone;
 mod rebuild;
 mod register;
+pub(crate) mod restore;
 mod uncovered;
 
 use futures_util::FutureExt as _;

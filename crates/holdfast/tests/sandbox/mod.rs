@@ -146,7 +146,7 @@ impl Sandbox {
 }
 
 /// An agent that ends with this value.
-pub(crate) struct Agent(Child);
+pub(crate) struct Agent(pub(crate) Child);
 
 impl Drop for Agent {
     fn drop(&mut self) {

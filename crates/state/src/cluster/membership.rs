@@ -338,7 +338,7 @@ impl Membership {
     }
 
     /// Returns the lowest id from which on none was ever used.
-    pub(crate) fn unused(&self) -> u64 {
+    pub fn unused(&self) -> u64 {
         let used = self.members.keys().last().max(self.retired.last());
         used.map_or(0, |id| id.0).max(self.retired_through).saturating_add(1)
     }

@@ -4,6 +4,7 @@ mod bundle;
 mod create;
 mod destination;
 mod keys;
+pub(crate) mod newest;
 pub(crate) mod restore;
 pub(crate) mod schedule;
 mod verify;

@@ -25,11 +25,14 @@ use tokio::time::Instant;
 use self::report::Ending;
 use self::stage::Offer;
 use crate::client::{Client, restores};
-use crate::command::backup::{Keys, refused};
+use crate::command::backup::Keys;
+use crate::command::backup::newest::Backup;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::humanize;
+use crate::output::Page;
 use crate::progress::Progress;
+use crate::server_args::RestoreArgs;
 use crate::session::{Outcome, Session};
 use crate::survey::{PATIENCE, Survey, awaits_data, cluster_of, survey};
 
@@ -64,46 +67,80 @@ pub(crate) struct Args {
     without_older_audit: bool,
 }
 
-/// Restores a whole cluster, or one declaration.
-pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let series = Series::open(&args.files, &args.keys.openers()?, None).map_err(refused)?;
-    let progress = Progress::start("reading the backup");
-    let state = series.read(&mut |_| Ok(())).map_err(refused)?.state;
-    drop(progress);
-    match &args.only {
-        Some(wanted) => one::run(args, wanted, series.newest(), &state, session).await,
-        None => whole(args, series, &state, session).await,
+impl From<&RestoreArgs> for Args {
+    fn from(args: &RestoreArgs) -> Self {
+        Self {
+            files: args.backups.clone(),
+            keys: Keys::default(),
+            only: None,
+            dry_run: false,
+            reason: args.reason.clone().unwrap_or_default(),
+            pause: args.pause,
+            without_older_audit: args.without_older_audit,
+        }
     }
 }
 
-async fn whole(args: &Args, series: Series, state: &State, session: &Session) -> Outcome {
+/// Restores a whole cluster, or one declaration.
+pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
+    let progress = Progress::start("reading the backup");
+    let backup = Backup::read(&args.files, &args.keys.openers()?, None)?;
+    drop(progress);
+    match &args.only {
+        Some(wanted) => {
+            one::run(args, wanted, backup.series.newest(), &backup.state, session).await
+        }
+        None => {
+            check_audit(args, &backup.series)?;
+            session.finish(&whole(args, &backup, session.client()?, Some(session)).await?)
+        }
+    }
+}
+
+/// Errors: the first audit records are missing, and the operator has not accepted that.
+pub(crate) fn check_audit(args: &Args, series: &Series) -> Result<(), Failure> {
     if let Some(lacked) = series.lacks().filter(|_| !args.without_older_audit) {
         let (first, last) = lacked.into_inner();
         let message = format!("audit records {first} to {last} are in none of these files");
         let next = "specify the earlier backups too; if they are lost, add --without-older-audit";
         return Err(Failure::error(message).next(next));
     }
-    let offer = Offer::new(Arc::new(series), state, args);
-    let client = session.client()?;
+    Ok(())
+}
+
+/// Restores the client's group. `asking` is the session that confirms it; `init` and `join` have none.
+pub(crate) async fn whole(
+    args: &Args,
+    backup: &Backup,
+    client: Client,
+    asking: Option<&Session>,
+) -> Result<Page, Failure> {
+    let state = &backup.state;
+    let offer = Offer::new(Arc::clone(&backup.series), state, args);
     let mut members = await_members(&client, 0, client.timeout()).await?;
     members.sort_by_key(|member| member.id);
     let checked = offer.check(&client, &members[0]).await?;
     let page = |ending, answer: &pb::StageRestoreResponse| {
-        report::page(&offer, state.snapshot(), ending, answer, &members)
+        report::page(&offer, state.snapshot(), ending, answer, &members, asking.is_none())
     };
     if checked.restored_already {
-        return session.finish(&page(Ending::Already, &checked));
+        return Ok(page(Ending::Already, &checked));
     }
     try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
     check_certificates(&client, state).await?;
     check_regions(&client, state, &members).await?;
+    if awaits_data(
+        &cluster_of(&client.only(&members[0].api_address, PATIENCE)?, false).await?.value,
+    ) {
+        check_lost(&client, state).await?;
+    }
     if args.dry_run {
-        return session.finish(&page(Ending::Checked, &checked));
+        return Ok(page(Ending::Checked, &checked));
     }
-    if !session.options.yes {
+    if let Some(session) = asking.filter(|session| !session.options.yes) {
         session.out.aside(&page(Ending::Checked, &checked));
+        session.confirm(&format!("restore cluster {} from this backup", offer.header().cluster))?;
     }
-    session.confirm(&format!("restore cluster {} from this backup", offer.header().cluster))?;
     let progress = Progress::start("sending the backup to the agents");
     let staged = stage_all(&offer, &client, &members).await?;
     let generation = staged.place.unwrap_or_default().generation;
@@ -115,7 +152,7 @@ async fn whole(args: &Args, series: Series, state: &State, session: &Session) ->
         )
     })?;
     drop(progress);
-    session.finish(&page(Ending::Restored, &staged))
+    Ok(page(Ending::Restored, &staged))
 }
 
 /// Errors: the backup has revoked a certificate that a member or this command shows.
@@ -139,6 +176,24 @@ async fn check_certificates(client: &Client, state: &State) -> Result<(), Failur
     let next =
         "issue new ones with `holdfast ca renew NAME --new-key`, distribute them, and try again";
     Err(Failure::error(message).next(next))
+}
+
+/// Errors: a member of the backup still has the cluster's data, and the restore would shut it out.
+pub(crate) async fn check_lost(client: &Client, state: &State) -> Result<(), Failure> {
+    let asked = state.snapshot().membership.members.values().map(|old| async move {
+        let there = client.apart().only(&old.api_address, PATIENCE).ok()?;
+        let seen = cluster_of(&there, false).await.ok()?.value;
+        (!seen.members.is_empty()).then_some(old)
+    });
+    let Some(living) = join_all(asked).await.into_iter().flatten().next() else { return Ok(()) };
+    let message = format!(
+        "{} ({}) still runs with the cluster's data, which a restore would discard",
+        living.name, living.api_address
+    );
+    Err(Failure::new(Exit::Blocked, message).next(
+        "recover from that agent (docs/runbooks/lost-quorum.md), or stop every old agent and \
+         repeat this command",
+    ))
 }
 
 /// Errors: a member of the backup still runs its region's group, and the restored cluster would shut it out.

@@ -31,6 +31,7 @@ pub(super) fn page(
     ending: Ending,
     answer: &pb::StageRestoreResponse,
     members: &[pb::Member],
+    joins_follow: bool,
 ) -> Page {
     let (header, place) = (offer.header(), answer.place.unwrap_or_default());
     let names: Vec<&str> = members.iter().map(|member| member.name.as_str()).collect();
@@ -56,7 +57,7 @@ pub(super) fn page(
     let mut warnings = Vec::new();
     if ending != Ending::Already {
         warnings = self::warnings(offer, state, answer);
-        warnings.extend(fewer_members(state, members));
+        warnings.extend(fewer_members(state, members).filter(|_| !joins_follow));
     }
     let data = json!({
         "restored": ending != Ending::Checked,

@@ -90,6 +90,11 @@ impl<'a> Files<'a> {
 
     /// Returns the configuration of an earlier run. Errors: another configuration, keys or data exist.
     pub(super) fn configured(&self) -> Result<Option<Table>, Failure> {
+        self.configured_except(&[])
+    }
+
+    /// As [`Self::configured`], but accepts the `supplied` files, which are the command's input.
+    pub(super) fn configured_except(&self, supplied: &[&str]) -> Result<Option<Table>, Failure> {
         let (dir, data) = (self.args.dir.display(), self.args.data_dir.display());
         let refused = |what: String| Failure::error(what).next(self.reset_advice("discard it"));
         if self.path(CONFIG).exists() {
@@ -105,7 +110,8 @@ impl<'a> Files<'a> {
         if self.args.data_dir.join("raft").exists() && !super::trial::is_replaceable(self)? {
             return Err(refused(format!("{data} holds the data of an agent")));
         }
-        match OWN.iter().find(|name| !self.is_unfinished() && self.path(name).exists()) {
+        let mut own = OWN.iter().filter(|name| !supplied.contains(name));
+        match own.find(|name| !self.is_unfinished() && self.path(name).exists()) {
             Some(name) => Err(refused(format!("{dir}/{name} belongs to an earlier setup"))),
             None => Ok(None),
         }
@@ -252,7 +258,7 @@ pub(super) fn create_dir(dir: &Path, mode: u32) -> Result<(), Failure> {
     created.map_err(|error| unwritable(dir, &error))
 }
 
-fn remove(path: &Path) -> Result<(), Failure> {
+pub(super) fn remove(path: &Path) -> Result<(), Failure> {
     let removed =
         if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
     match removed {

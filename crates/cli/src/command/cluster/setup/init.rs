@@ -1,16 +1,15 @@
 //! `holdfast init`: creates the CA, the keys and a cluster of one, and prints the token for the other hosts.
 
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
-use holdfast_backup::AgeIdentity;
 use holdfast_host::bootstrap::PERMIT;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_types::ResourceName;
 use holdfast_types::logic_version::EXEMPT_OUTAGES;
 use holdfast_types::spec::Zone;
 use holdfast_wire::Convert as _;
-use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, Subject};
-use holdfast_wire::offline_key::OfflineKey;
+use holdfast_wire::ca::{AGENT_DAYS, CertificateRole, Subject};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::token::ClusterToken;
 use serde_json::json;
@@ -18,6 +17,7 @@ use toml::{Table, Value};
 
 use super::files::{self, ADMINS, Files, OFFLINE, set};
 use super::host::{Host, unchanged};
+use super::keys::{self, ClusterKeys};
 use super::{CheckConfig, failed, progress, request_id, zone};
 use crate::client::{Client, rpc};
 use crate::command::access::ca::store::put;
@@ -29,7 +29,6 @@ use crate::server_args::InitArgs;
 use crate::session::{Outcome, Session};
 use crate::{clock, humanize};
 
-const CA_DAYS: u32 = 3650;
 /// Automatic failovers of all services within a minute, apart from those that leave an outage.
 const MAX_MOVES: u32 = 50;
 const MAX_REMOVED_PERCENT: u32 = 50;
@@ -38,6 +37,9 @@ const PANIC_PERCENT: u32 = 70;
 
 /// Runs `holdfast init`.
 pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outcome {
+    if !args.restore.backups.is_empty() {
+        return super::restore::init(args, session, check).await;
+    }
     let files = Files::open(&args.host, "init")?;
     let config = match files.configured()? {
         Some(config) => {
@@ -50,10 +52,19 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     let cluster =
         config.get("cluster").and_then(|keys| keys.get("id")?.as_str()).unwrap_or_default();
     unchanged("--cluster", args.cluster.as_ref(), cluster)?;
+    super::restore::check_finished(&files, &config)?;
+    let data_dir = data_dir(args, &config);
+    let permit = data_dir.join(PERMIT);
+    // The token is written once the cluster exists.
+    if files.is_unfinished() && !files.path(files::TOKEN).exists() {
+        files::create_dir(&data_dir, 0o700)?;
+        put(&[(&permit, "", CERT_MODE)])?;
+    }
     let is_ready = |seen: &pb::GetClusterResponse| {
         seen.quorum && (seen.logic_version >= EXEMPT_OUTAGES || !files.is_unfinished())
     };
     let seen = super::start(&files, &host.api.to_string(), session, is_ready).await?;
+    files::remove(&permit)?;
     let client = super::client(&files, session)?;
     // Once finished, the settings are the operator's.
     if files.is_unfinished() {
@@ -71,13 +82,36 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     session.finish(&page(&files, cluster, &host, token.as_ref(), &zones))
 }
 
+/// The configured data directory; a repeated command need not name it again.
+fn data_dir(args: &InitArgs, config: &Table) -> PathBuf {
+    let configured = config.get("node").and_then(|node| node.get("data_dir")?.as_str());
+    configured.map_or_else(|| args.host.data_dir.clone(), |dir| args.host.dir.join(dir))
+}
+
 /// Writes every file, the configuration last.
 fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Table, Failure> {
     let host = Host::detect(&args.host)?;
     let cluster = args.cluster.as_deref().unwrap_or("holdfast");
-    let authority = Authority::create(cluster, clock::now(), CA_DAYS).map_err(failed)?;
+    let authority = keys::new_authority(cluster)?;
     progress(&format!("creating cluster {cluster} with agent {} at {}", host.name, host.peer.ip()));
     files.begin(&[])?;
+    let mut config = install(files, &host, &keys::generate(files, &authority)?)?;
+    let (peer, api) = (host.peer.to_string(), host.api.to_string());
+    let member = [("name", &host.name), ("region", &host.region), ("peer", &peer), ("api", &api)];
+    let member: Table = member
+        .into_iter()
+        .map(|(key, text)| (key.to_owned(), Value::from(text.as_str())))
+        .collect();
+    set(&mut config, "cluster", "members", vec![member]);
+    files.commit(config, &host, check)
+}
+
+/// Writes the first host's keys, certificates and context, and returns the start of its configuration.
+pub(super) fn install(
+    files: &Files<'_>,
+    host: &Host,
+    keys: &ClusterKeys,
+) -> Result<Table, Failure> {
     let subject = Subject {
         role: CertificateRole::Agent,
         name: host.name.clone(),
@@ -85,42 +119,27 @@ fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Tabl
         dns_names: Vec::new(),
         addresses: vec![host.peer.ip()],
     };
-    let agent = authority.issue(&subject, clock::now(), AGENT_DAYS).map_err(failed)?;
-    let sealing_key = holdfast_seal::new_key().map_err(failed)?;
-    let backup = AgeIdentity::generate();
-    let override_key = OfflineKey::generate().map_err(failed)?;
-    let override_public = OfflineKey::read(override_key.as_bytes()).map_err(failed)?.public();
-
-    files::create_dir(&files.path(OFFLINE), 0o700)?;
-    for (name, text, mode) in [
-        (files::CA, authority.cert_pem(), CERT_MODE),
-        (files::CA_KEY, &authority.key_pem(), KEY_MODE),
-        (files::SEALING_KEY, &sealing_key, KEY_MODE),
-    ] {
-        files.write(name, text, mode)?;
-        files.write(&format!("{OFFLINE}/{name}"), text, mode)?;
-    }
-    files.write(&format!("{OFFLINE}/backup.key"), &format!("{}\n", backup.reveal()), KEY_MODE)?;
-    files.write(&format!("{OFFLINE}/override.key"), &override_key, KEY_MODE)?;
+    let agent = keys.authority.issue(&subject, clock::now(), AGENT_DAYS).map_err(failed)?;
+    files.write(files::CA, &keys.trusted, CERT_MODE)?;
+    files.write(files::CA_KEY, &keys.authority.key_pem(), KEY_MODE)?;
+    files.write(files::SEALING_KEY, &keys.backup.sealing.file_text(), KEY_MODE)?;
     files.write(files::AGENT_KEY, &agent.key_pem, KEY_MODE)?;
     files.write(files::AGENT_CERT, &agent.cert_pem, CERT_MODE)?;
-    files.write_context(&host, Some(&authority), &[])?;
+    files.write_context(host, Some(&keys.authority), &[])?;
 
-    let (peer, api) = (host.peer.to_string(), host.api.to_string());
-    let member = [("name", &host.name), ("region", &host.region), ("peer", &peer), ("api", &api)];
-    let member: Table = member
-        .into_iter()
-        .map(|(key, text)| (key.to_owned(), Value::from(text.as_str())))
-        .collect();
     let mut config = Table::new();
-    set(&mut config, "cluster", "id", cluster);
-    set(&mut config, "cluster", "members", vec![member]);
+    set(&mut config, "cluster", "id", keys.authority.cluster());
     set(&mut config, "listen", "dns", vec![SocketAddr::new(host.peer.ip(), 53).to_string()]);
     set(&mut config, "listen", "http", "127.0.0.1:7480");
-    set(&mut config, "backup", "encrypt_to", vec![backup.recipient().to_string()]);
-    set(&mut config, "offline", "keys", vec![override_public.to_string()]);
-    put(&[(&args.host.data_dir.join(PERMIT), "", CERT_MODE)])?;
-    files.commit(config, &host, check)
+    let recipients = keys.backup.identities.iter().map(|key| key.recipient().to_string());
+    set(&mut config, "backup", "encrypt_to", Vec::from_iter(recipients));
+    set(
+        &mut config,
+        "offline",
+        "keys",
+        Vec::from_iter(keys.overrides.iter().map(ToString::to_string)),
+    );
+    Ok(config)
 }
 
 async fn set_defaults(client: &Client) -> Result<(), Failure> {
@@ -157,7 +176,7 @@ async fn set_defaults(client: &Client) -> Result<(), Failure> {
 }
 
 /// The token of an earlier run while it is open, or a new one on the first run.
-async fn token(
+pub(super) async fn token(
     files: &Files<'_>,
     client: &Client,
     uses: u32,
@@ -179,7 +198,7 @@ async fn token(
     open().await
 }
 
-fn page(
+pub(super) fn page(
     files: &Files<'_>,
     cluster: &str,
     host: &Host,

@@ -39,6 +39,8 @@ const PROMOTION: Duration = Duration::from_secs(40);
 /// Runs `holdfast join`.
 pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) -> Outcome {
     let token = read_token(args)?;
+    // A mistyped path must not spend the token.
+    crate::command::backup::newest::files(&args.restore.backups)?;
     let files = Files::open(&args.host, "join")?;
     let config = match files.configured()? {
         Some(config) => {
@@ -61,6 +63,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     let (zones, left_out) = zone::serve(&client, &seen.members, &host.name, &glue).await?;
     let late = await_member(&client, &host.region, &host.name).await;
     files.finish()?;
+    let lost_regions = super::restore::region(&args.restore, &files, &host, &seen, session).await?;
 
     let voters = seen.members.iter().filter(|member| member.voter).count();
     let votes = seen.members.iter().any(|member| member.name == host.name && member.voter);
@@ -93,7 +96,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
         "records": records,
     });
     let page = Page::line(data, text).warnings(no_vote).warnings(late).warnings(left_out);
-    session.finish(&page.warnings(zone::private_glue(&zones)))
+    session.finish(&page.warnings(lost_regions).warnings(zone::private_glue(&zones)))
 }
 
 fn read_token(args: &JoinClusterArgs) -> Result<ClusterToken, Failure> {

@@ -4,7 +4,6 @@ use std::fs::{self, File};
 use std::io;
 use std::path::Path;
 
-use holdfast_host::bootstrap::PERMIT;
 use toml::Table;
 
 use super::files::{CONFIG, Files, SAMPLE};
@@ -67,7 +66,7 @@ fn move_data(files: &Files<'_>, kept: &Path) -> io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_in_use =
             files.args.dir.starts_with(&path) || files.args.backup_dir.starts_with(&path);
-        let stays = name.starts_with(KEPT) || ["raft", PERMIT, "lost+found"].contains(&&*name);
+        let stays = name.starts_with(KEPT) || ["raft", "lost+found"].contains(&&*name);
         if !is_in_use && !stays {
             fs::rename(&path, kept.join(&*name))?;
         }

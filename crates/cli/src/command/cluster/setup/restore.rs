@@ -1,0 +1,180 @@
+//! `holdfast init --restore` and `holdfast join --restore`: a lost cluster continues on new hosts.
+//!
+//! The first agent gets an unused id and no `cluster.members`. It therefore never forms an empty
+//! cluster, and no region group mistakes it for a lost voter.
+
+use std::collections::BTreeMap;
+
+use holdfast_backup::DecryptionKeys;
+use holdfast_ops::resource::Verb;
+use holdfast_state::access::credentials::ReusableToken;
+use holdfast_state::access::rbac::Ask;
+use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_state::{Actor, ActorKind, State};
+use holdfast_wire::pb::v1 as pb;
+use toml::Table;
+
+use super::files::{self, ADMINS, Files, set};
+use super::host::Host;
+use super::keys::{self, ClusterKeys};
+use super::{CheckConfig, failed, init, progress, zone};
+use crate::command::backup::newest::{self, Backup};
+use crate::command::backup::restore;
+use crate::command::regions;
+use crate::failure::Failure;
+use crate::server_args::{InitArgs, RestoreArgs};
+use crate::session::{Outcome, Session};
+use crate::survey::awaits_data;
+
+/// Runs `holdfast init --restore`.
+pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig) -> Outcome {
+    let keys = keys::load(args.restore.keys.as_deref().ok_or_else(|| {
+        Failure::usage("a restore needs the lost cluster's keys")
+            .next("add --keys DIR, with your copy of the directory keep-offline")
+    })?)?;
+    let cluster = keys.authority.cluster();
+    if args.cluster.as_ref().is_some_and(|name| name != cluster) {
+        return Err(Failure::usage(format!("these keys belong to cluster {cluster}"))
+            .next("leave --cluster out; a restore cannot rename a cluster"));
+    }
+    let backups = read(&args.restore, &keys.backup, cluster)?;
+    let global = backups.get(GLOBAL_NAME).ok_or_else(|| {
+        Failure::error("--restore names no backup of the global group")
+            .next("add that backup; in a directory, its name must end in .backup")
+    })?;
+    let files = Files::open(&args.host, "init")?;
+    let config = match files.configured_except(&[files::OFFLINE])? {
+        Some(config) => check_resumable(&files, &config, &keys).map(|()| config)?,
+        None => create(&files, &keys, &global.state, session, check).await?,
+    };
+    let host = Host::configured(&config, &args.host)?;
+    let is_ready = |seen: &pb::GetClusterResponse| seen.quorum || awaits_data(seen);
+    let seen = super::start(&files, &host.api.to_string(), session, is_ready).await?;
+    let options = restore::Args::from(&args.restore);
+    let client = || super::client(&files, session);
+    // The directory may have received the restored cluster's own backups since an earlier run.
+    if awaits_data(&seen) || global.series.newest().generation != seen.generation {
+        session.out.aside(&restore::whole(&options, global, client()?, None).await?);
+    }
+    regions::restore::run(&client()?, None, &backups, &options, session).await?;
+
+    let client = client()?;
+    // A declared list of name servers is recognized by the names of the lost members.
+    let lost = global.state.snapshot().membership.members.values();
+    let members =
+        Vec::from_iter(lost.map(|old| pb::Member { name: old.name.clone(), ..Default::default() }));
+    let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
+    let (zones, left_out) = zone::serve(&client, &members, &host.name, &glue).await?;
+    let token =
+        init::token(&files, &client, other_hosts(&global.state).max(args.hosts - 1)).await?;
+    let pending = regions::restore::pending(&client).await?;
+    files.finish()?;
+    let page = init::page(&files, cluster, &host, token.as_ref(), &zones);
+    session.finish(&page.warnings(left_out).warnings(pending))
+}
+
+/// Restores the group of a joined host's region, if asked to. Returns warnings about lost groups.
+pub(super) async fn region(
+    args: &RestoreArgs,
+    files: &Files<'_>,
+    host: &Host,
+    seen: &pb::GetClusterResponse,
+    session: &Session,
+) -> Result<Vec<String>, Failure> {
+    let client = super::client(files, session)?;
+    if !args.backups.is_empty() {
+        progress("this host has joined; restoring its region");
+        let keys = keys::for_backups(args.keys.as_deref().unwrap_or(&files.args.dir))?;
+        let backups = read(args, &keys, &seen.cluster)?;
+        regions::restore::run(&client, Some(&host.region), &backups, &args.into(), session).await?;
+    }
+    if seen.generation == 0 {
+        return Ok(Vec::new());
+    }
+    regions::restore::pending(&client).await
+}
+
+/// Reads the newest backups. Errors: one lacks audit records, or has secrets that the keys do not open.
+fn read(
+    args: &RestoreArgs,
+    keys: &DecryptionKeys,
+    cluster: &str,
+) -> Result<BTreeMap<String, Backup>, Failure> {
+    let backups = newest::by_group(&args.backups, keys, cluster)?;
+    for Backup { series, .. } in backups.values() {
+        restore::check_audit(&args.into(), series)?;
+        let mut needed = series.newest().sealing_keys.iter();
+        if let Some(id) = needed.find(|id| keys.sealing.ids().all(|held| held != **id)) {
+            return Err(Failure::error(format!("the backup's secrets need sealing key {id}"))
+                .next("append that key to seal.key in --keys, and repeat this command"));
+        }
+    }
+    Ok(backups)
+}
+
+/// Writes every file, the configuration last.
+async fn create(
+    files: &Files<'_>,
+    keys: &ClusterKeys,
+    state: &State,
+    session: &Session,
+    check: CheckConfig,
+) -> Result<Table, Failure> {
+    let host = Host::detect(files.args)?;
+    check_permissions(state, &host)?;
+    // The operator may have put the only copy of the keys there.
+    files.begin(&[files::OFFLINE])?;
+    let mut config = init::install(files, &host, keys)?;
+    if let Err(failure) = restore::check_lost(&super::client(files, session)?, state).await {
+        files.begin(&[files::OFFLINE])?;
+        files.abandon()?;
+        return Err(failure);
+    }
+    progress(&format!("restoring with agent {} at {}", host.name, host.peer.ip()));
+    let id = state.snapshot().membership.unused();
+    set(&mut config, "node", "id", i64::try_from(id).map_err(failed)?);
+    files.commit(config, &host, check)
+}
+
+/// Errors: the backup's bindings would not let this host's operator add the other hosts.
+fn check_permissions(state: &State, host: &Host) -> Result<(), Failure> {
+    let operator = Actor::new(ActorKind::Person, format!("operator@{:.55}", host.name));
+    let operator = Actor { groups: vec![ADMINS.to_owned()], ..operator };
+    let view = State::restore(state.snapshot().clone()).view();
+    let allowed = view.rights.check(&operator, &Ask::new(Verb::Administer, "cluster", "members"));
+    allowed.map(drop).map_err(|why| {
+        Failure::error(format!("the backup's bindings lock out the group {ADMINS}: {why}")).next(
+            "restore it with `holdfast cluster restore` and an admin's certificate: \
+             docs/guides/manual-cluster.md",
+        )
+    })
+}
+
+fn is_of_restore(config: &Table) -> bool {
+    config.get("cluster").is_some_and(|cluster| cluster.get("members").is_none())
+}
+
+/// Errors: the existing configuration is not that of an earlier run of this restore.
+fn check_resumable(files: &Files<'_>, config: &Table, keys: &ClusterKeys) -> Result<(), Failure> {
+    if is_of_restore(config) && files.read(files::CA_KEY) == Some(keys.authority.key_pem()) {
+        progress("this host is already configured; keeping its keys");
+        return Ok(());
+    }
+    Err(Failure::error("this host has the files of an earlier setup")
+        .next(files.reset_advice("restore here")))
+}
+
+/// Errors: a restore was interrupted here, which a plain `init` would overwrite with its defaults.
+pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Failure> {
+    if files.is_unfinished() && is_of_restore(config) {
+        return Err(Failure::error("a restore on this host has not finished")
+            .next("repeat `holdfast init --restore`"));
+    }
+    Ok(())
+}
+
+/// The number of joins that give the cluster its former size.
+fn other_hosts(state: &State) -> u32 {
+    let members = u32::try_from(state.snapshot().membership.members.len()).unwrap_or(u32::MAX);
+    members.saturating_sub(1).min(ReusableToken::MOST_USES)
+}

@@ -1,0 +1,163 @@
+//! `init` founds a cluster once, and `init --restore` continues it on new hosts.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Output, Stdio};
+use std::time::Duration;
+
+use crate::sandbox::{Agent, Sandbox, free};
+
+const RESTORE: &str = "init --restore saved --keys ns1/keep-offline";
+
+/// A host on loopback, whose files are in the directory of its name.
+struct Host<'a> {
+    sandbox: &'a Sandbox,
+    name: &'a str,
+    api: u16,
+    flags: String,
+}
+
+fn text(output: &Output) -> String {
+    String::from_utf8_lossy(&[&output.stdout[..], &output.stderr[..]].concat()).into_owned()
+}
+
+#[track_caller]
+fn refused(output: &Output, reason: &str) {
+    assert!(!output.status.success() && text(output).contains(reason), "{}", text(output));
+}
+
+impl<'a> Host<'a> {
+    fn new(sandbox: &'a Sandbox, name: &'a str, region: &str) -> Self {
+        let api = free().port();
+        let flags = format!(
+            "--name {name} --region {region} --address 127.0.0.1 --peer-port {} --api-port {api} \
+             --dns {} --http {} --dir {name} --data-dir {name}/data --backup-dir {name}/backups \
+             --no-systemd",
+            free().port(),
+            free(),
+            free()
+        );
+        Self { sandbox, name, api, flags }
+    }
+
+    fn path(&self, file: &str) -> PathBuf {
+        self.sandbox.dir.path().join(self.name).join(file)
+    }
+
+    fn configure(&self, command: &str) -> Output {
+        self.sandbox.run(&format!("{command} {}", self.flags))
+    }
+
+    fn set_up(&self, command: &str) -> Agent {
+        refused(&self.configure(command), "configured but not running");
+        let agent = self.start();
+        let done = self.configure(command);
+        assert!(done.status.success(), "{}", text(&done));
+        agent
+    }
+
+    fn start(&self) -> Agent {
+        let mut command =
+            self.sandbox.command(&format!("agent --config {}/holdfast.toml", self.name));
+        let agent = Agent(command.stderr(Stdio::null()).spawn().expect("it starts"));
+        self.shows("cluster status", "MEMBER");
+        agent
+    }
+
+    fn run(&self, line: &str) -> Output {
+        let Self { name, api, .. } = self;
+        self.sandbox
+            .run(&format!("{line} --yes --context {name}/context.toml --endpoint 127.0.0.1:{api}"))
+    }
+
+    #[track_caller]
+    fn succeeds(&self, line: &str) {
+        let done = self.run(line);
+        assert!(done.status.success(), "{line}: {}", text(&done));
+    }
+
+    #[track_caller]
+    fn shows(&self, line: &str, expected: &str) {
+        for _ in 0..200 {
+            if text(&self.run(line)).contains(expected) {
+                return;
+            }
+            std::thread::park_timeout(Duration::from_millis(100));
+        }
+        panic!("{line}: {}", text(&self.run(line)));
+    }
+}
+
+#[test]
+fn a_wiped_first_host_waits_and_still_takes_a_backup() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let agent = ns1.set_up("init");
+    ns1.succeeds("apply -f all.yaml");
+    ns1.succeeds("backup create all.backup");
+    drop(agent);
+    fs::remove_dir_all(ns1.path("data")).expect("it exists");
+
+    let _agent = ns1.start();
+    refused(&ns1.configure("init"), "has lost its data");
+    let restore = "cluster restore all.backup --sealing-key ns1/seal.key";
+    ns1.succeeds(&format!("{restore} --dry-run"));
+    for line in ["apply -f all.yaml", "status shop --stale", "status --in eu"] {
+        refused(&ns1.run(&format!("{line} --timeout 1s")), "no cluster data");
+    }
+    ns1.shows("cluster status", "holdfast cluster remove");
+    ns1.succeeds(restore);
+    ns1.succeeds("get service shop");
+}
+
+#[test]
+fn a_second_cluster_of_the_same_name_reports_the_first() {
+    let sandbox = Sandbox::new();
+    let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));
+    let first = ns1.set_up("init");
+    let second = ns2.set_up("join --token-file ns1/join.token");
+    drop((first, second));
+    fs::remove_dir_all(ns1.path("data")).expect("it exists");
+    fs::create_dir(ns1.path("data")).expect("writable");
+    fs::write(ns1.path("data/bootstrap"), "").expect("writable");
+
+    let _first = ns1.start();
+    ns1.shows("cluster status", "leader");
+    let _second = ns2.start();
+    for host in [&ns1, &ns2] {
+        host.shows("cluster status", "two clusters");
+    }
+    ns1.shows("doctor --quick", "two clusters");
+}
+
+#[test]
+fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let lost = ns1.set_up("init");
+    fs::create_dir(sandbox.dir.path().join("saved")).expect("writable");
+    for line in [
+        "backup create saved/older.backup",
+        "apply -f all.yaml",
+        "region add eu",
+        "zone move c.test --to eu",
+        "backup create saved/global.backup --in global",
+        "backup create saved/eu.backup --in eu",
+    ] {
+        ns1.succeeds(line);
+    }
+    let ns2 = Host::new(&sandbox, "ns2", "us");
+    refused(&ns2.configure("init --restore saved"), "--keys");
+    refused(&ns2.configure(RESTORE), "still runs");
+    assert!(!ns2.path("ca.key").exists(), "a refusal leaves no key");
+    drop(lost);
+
+    let _first = ns2.set_up(RESTORE);
+    assert!(text(&ns2.configure(RESTORE)).contains("region eu is not restored yet"));
+    let ns3 = Host::new(&sandbox, "ns3", "eu");
+    let _second = ns3.set_up("join --token-file ns2/join.token --restore saved");
+    let old_operator = Host { api: ns3.api, ..ns1 };
+    old_operator.succeeds("get service shop --in eu");
+    old_operator.succeeds("apply -f more.yaml");
+    old_operator.succeeds("audit verify");
+}
