@@ -235,7 +235,7 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
             format!("class {}, by pruning {}", retention::class(e.class), e.pruning)
         }
         Event::CertificateRevoked(e) => {
-            with_reason(format!("{} {}", e.serial, e.holder).trim_end().to_owned(), &e.reason)
+            with_reason(format!("{} {}", e.serial, e.holder).trim().to_owned(), &e.reason)
         }
         Event::ApiTokenChanged(e) => api_tokens::changed(e),
         Event::JoinChanged(e) => with_reason(format!("{} (agent {})", e.name, e.agent), &e.note),

@@ -238,3 +238,6 @@ pub const REGION_QUORUM_GUARD: u32 = 19;
 pub const REGION_SUBZONES: u32 = 19;
 /// The first join from a third region turns on `evacuate_by_others`.
 pub const THIRD_REGION_DEFAULTS: u32 = 19;
+/// The certificates in use are recorded, credentials alert before they expire, and a revocation can
+/// cover a key or a holder.
+pub const CREDENTIAL_INVENTORY: u32 = 19;

@@ -28,7 +28,7 @@ pub const MAX_VALIDITY_DAYS: u32 = 36_500;
 /// Validity of the certificates that agents sign for each other, in days.
 pub const AGENT_DAYS: u32 = 365;
 /// Certificates begin an hour before they are issued, for clocks that are behind.
-const BACKDATED: Duration = Duration::from_secs(3600);
+pub(crate) const BACKDATED: Duration = Duration::from_secs(3600);
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// What a certificate entitles to.

@@ -5,13 +5,13 @@
 //! poll, and are reported if the error persists. Open connections continue while their CA is
 //! trusted.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use holdfast_consensus::Group;
+use holdfast_state::access::revocation_list::RevocationList;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
 use holdfast_wire::tls::{ClientTls, LiveTls, ServerTls, TlsMaterial};
@@ -52,7 +52,7 @@ impl CertificateReloader {
     ) -> Arc<Self> {
         let problem = nameless(config, &material);
         let (config, live) = (config.clone(), LiveTls::new(material));
-        live.revoke(Revoked::read(&config.node.data_dir).serials());
+        live.enforce(Revoked::read(&config.node.data_dir).list());
         Arc::new(Self { config, clock, live, problem: Mutex::new(problem) })
     }
 
@@ -63,14 +63,9 @@ impl CertificateReloader {
         tasks.supervise("certificate", move || self.clone().follow(token.clone()));
     }
 
-    /// Refuses the certificates with these serials, and no others.
-    pub(crate) fn revoke(&self, serials: BTreeSet<String>) {
-        self.live.revoke(serials);
-    }
-
-    /// The serials that are refused.
-    pub(crate) fn revoked(&self) -> Arc<BTreeSet<String>> {
-        self.live.revoked()
+    /// Refuses the certificates that this list covers, and no others.
+    pub(crate) fn enforce(&self, list: RevocationList) {
+        self.live.enforce(list);
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -79,7 +74,7 @@ impl CertificateReloader {
 
     /// Whether the certificate in use is revoked, as far as this agent has heard.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.revoked().contains(&self.live.material().certificate().serial)
+        self.server().rejects(self.live.material().certificate())
     }
 
     /// Sets the gauges of the authorities and of revocations.
@@ -95,7 +90,7 @@ impl CertificateReloader {
             metrics::gauge!("holdfast_authority_expiry_timestamp_seconds", "authority" => place)
                 .set(ends);
         }
-        metrics::gauge!("holdfast_certificates_revoked").set(self.revoked().len() as f64);
+        metrics::gauge!("holdfast_certificates_revoked").set(self.live.revoked().len() as f64);
     }
 
     pub(crate) fn server(&self) -> ServerTls {

@@ -4,7 +4,7 @@
 //! `revoked` in the data directory holds every revocation that this agent has seen. None is ever
 //! taken back, so what counts is the union of file and state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,6 +12,7 @@ use std::time::Duration;
 use holdfast_consensus::Group;
 use holdfast_state::View;
 use holdfast_state::access::credentials::canonical_serial;
+use holdfast_state::access::revocation_list::{RevocationList, RevocationRule};
 use holdfast_types::Timestamp;
 use tokio::time::timeout;
 
@@ -22,38 +23,55 @@ use holdfast_host::replace_files;
 /// Longest pause between two looks, after which a write that failed is tried again.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
 
-/// Revoked serials, each with the time at which it is forgotten.
+/// Revocation rules, each with the time at which it is forgotten.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Revoked(BTreeMap<String, Timestamp>);
+pub(crate) struct Revoked(BTreeMap<RevocationRule, Timestamp>);
 
 fn file_in(data_dir: &Path) -> PathBuf {
     data_dir.join("revoked")
+}
+
+fn parse_line(line: &str) -> Option<(RevocationRule, Timestamp)> {
+    let (rule, until) = line.trim_end().rsplit_once(' ')?;
+    let rule = match rule.split_once(' ') {
+        Some(("key", key)) => RevocationRule::Key(key.to_owned()),
+        Some(("holder", rest)) => {
+            let (holder, time) = rest.rsplit_once(' ')?;
+            RevocationRule::Holder(holder.to_owned(), Timestamp(time.parse().ok()?))
+        }
+        _ => RevocationRule::Serial(canonical_serial(rule)?),
+    };
+    Some((rule, Timestamp(until.parse().ok()?)))
 }
 
 impl Revoked {
     /// Reads what the file has. The state repairs what is missing or damaged.
     pub(crate) fn read(data_dir: &Path) -> Self {
         let bytes = std::fs::read(file_in(data_dir)).unwrap_or_default();
-        let entry = |line: &str| {
-            let (serial, until) = line.split_once(' ')?;
-            Some((canonical_serial(serial)?, Timestamp(until.trim().parse().ok()?)))
-        };
-        Self(String::from_utf8_lossy(&bytes).lines().filter_map(entry).collect())
+        Self(String::from_utf8_lossy(&bytes).lines().filter_map(parse_line).collect())
     }
 
-    pub(crate) fn serials(&self) -> BTreeSet<String> {
+    pub(crate) fn list(&self) -> RevocationList {
         self.0.keys().cloned().collect()
     }
 
+    /// Older releases read the lines with a serial, and skip the others.
     fn text(&self) -> String {
-        self.0.iter().map(|(serial, until)| format!("{serial} {}\n", until.0)).collect()
+        let lines = self.0.iter().map(|(rule, Timestamp(until))| match rule {
+            RevocationRule::Serial(serial) => format!("{serial} {until}\n"),
+            RevocationRule::Key(key) => format!("key {key} {until}\n"),
+            RevocationRule::Holder(holder, time) => format!("holder {holder} {} {until}\n", time.0),
+        });
+        lines.collect()
     }
 
     /// Adds what a view has, and forgets by the group's time, which no single clock decides.
     fn learn(&mut self, view: &View) {
         for one in view.credentials.revoked.values() {
-            let until = self.0.entry(one.serial.clone()).or_insert(Timestamp(0));
-            *until = one.forgotten_at().max(*until);
+            for rule in one.rules() {
+                let until = self.0.entry(rule).or_insert(Timestamp(0));
+                *until = one.forgotten_at().max(*until);
+            }
         }
         self.0.retain(|_, until| view.answers.at < *until);
     }
@@ -73,7 +91,7 @@ async fn follow(group: &Group, tls: &CertificateReloader) {
         let (view, relayed) = (views.borrow().clone(), group.relayed().borrow().clone());
         known.learn(&view);
         known.learn(&relayed);
-        tls.revoke(known.serials());
+        tls.enforce(known.list());
         if known != stored {
             let (file, text) = (file_in(tls.data_dir()), known.text());
             let write = move || replace_files(&[(&file, &text, 0o600)]);
@@ -106,10 +124,20 @@ mod tests {
 
     #[test]
     fn a_revocation_outlasts_an_older_state_and_ends_after_its_certificate() {
-        let (holder, reason) = (String::new(), "lost".to_owned());
-        let one = Revocation { serial: "a1".into(), holder, until: Timestamp(5_000), reason };
+        let one = Revocation {
+            serial: "a1".into(),
+            key: "b2".into(),
+            until: Timestamp(5_000),
+            ..Revocation::default()
+        };
+        let by_name = Revocation {
+            holder: "user Ada L".into(),
+            issued_before: Some(Timestamp(7)),
+            ..one.clone()
+        };
         let mut view = View::default();
         Arc::make_mut(&mut view.credentials).revoked.insert("a1".into(), one.clone());
+        Arc::make_mut(&mut view.credentials).revoked.insert(by_name.id().into(), by_name);
         let mut known = Revoked::default();
         known.learn(&view);
 
@@ -118,7 +146,7 @@ mod tests {
         let (mut known, mut older) = (Revoked::read(dir.path()), View::default());
         Arc::make_mut(&mut older.answers).at = one.until;
         known.learn(&older);
-        assert_eq!(known.serials(), ["a1".to_owned()].into());
+        assert_eq!(known.list(), view.credentials.revocation_list());
         Arc::make_mut(&mut older.answers).at = one.forgotten_at();
         known.learn(&older);
         assert_eq!(known, Revoked::default());

@@ -6,6 +6,7 @@ use holdfast_state::Command;
 use holdfast_state::access::credentials::{
     CredentialChange, Invitation, JoinToken, ReusableToken, Revocation, canonical_serial,
 };
+use holdfast_state::access::revocation_list::RevocationList;
 use holdfast_types::hash::Hash;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -156,9 +157,18 @@ fn revocation(
     own: Option<&CertificateFacts>,
 ) -> Result<Command, Refusal> {
     let read = |one: &pb::Revocation| -> Result<Revocation, Refusal> {
-        let serial = canonical_serial(&one.serial)
-            .ok_or_else(|| Refusal::field("serial", "write 1 to 64 hexadecimal digits"))?;
-        if !body.own && own.is_some_and(|own| own.serial == serial) {
+        let mut revocation = Revocation::from_proto(one.clone())?;
+        if revocation.issued_before.is_none() {
+            revocation.serial = canonical_serial(&one.serial)
+                .ok_or_else(|| Refusal::field("serial", "write 1 to 64 hexadecimal digits"))?;
+        }
+        let list: RevocationList = revocation.rules().collect();
+        // The cluster may move the time of a revocation by name.
+        let is_hit =
+            |own: &&CertificateFacts| list.covers(own.id()) || own.holder == revocation.id();
+        if let Some(CertificateFacts { serial, .. }) = own.filter(is_hit)
+            && !body.own
+        {
             return Err(Refusal::new(
                 Code::FailedPrecondition,
                 "OWN_CERTIFICATE",
@@ -168,7 +178,7 @@ fn revocation(
                 "use a new certificate from `holdfast ca renew`, or confirm with --own",
             ));
         }
-        Ok(Revocation::from_proto(pb::Revocation { serial, ..one.clone() })?)
+        Ok(revocation)
     };
     let certificates = body.certificates.iter().map(read).collect::<Result<_, _>>()?;
     let change = CredentialChange::Revoke { certificates, if_revision: body.if_revision };

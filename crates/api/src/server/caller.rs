@@ -232,7 +232,7 @@ impl CallerAdmission {
     /// Errors: the certificate is revoked.
     fn check_revocation(&self, certificate: &ClientCertificate) -> Result<(), Refusal> {
         let (Some(tls), Some(facts)) = (&self.tls, &certificate.facts) else { return Ok(()) };
-        if !tls.has_revoked(&facts.serial) {
+        if !tls.rejects(facts) {
             return Ok(());
         }
         Err(Refusal::new(

@@ -30,6 +30,8 @@ use crate::validate::not_found;
 
 /// Longest name of a certificate's holder, in bytes.
 const LONGEST_HOLDER: usize = 200;
+/// Largest difference between the time in a revocation by name and the group's time.
+const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// Last end of a certificate that X.509 can express.
 const LAST_END: Timestamp = Timestamp(253_402_300_799_000);
 
@@ -116,7 +118,7 @@ impl State {
             let name = "the list of revoked certificates".into();
             return Err(Rejection::StaleRevision { name, expected, stored: known.revision });
         }
-        let is_new = |one: &&Revocation| !known.revoked.contains_key(&one.serial);
+        let is_new = |one: &&Revocation| !known.revoked.contains_key(one.id());
         if known.revoked.len() + certificates.iter().filter(is_new).count()
             > Credentials::MOST_REVOKED
         {
@@ -130,19 +132,38 @@ impl State {
         Ok(Reply::Stored { revision, changed: revision == work.index })
     }
 
-    /// Stores a revocation, unless one is stored that lasts as long.
-    fn store_revocation(&mut self, work: &mut ApplyContext<'_>, one: Revocation) {
+    /// Stores a revocation, unless a stored one covers as much.
+    fn store_revocation(&mut self, work: &mut ApplyContext<'_>, mut one: Revocation) {
+        let at = self.data.at;
+        one.issued_before =
+            one.issued_before.map(|time| time.clamp(at.before(CLOCK_SKEW), at + CLOCK_SKEW));
         let credentials = self.credentials();
-        if credentials.revoked.get(&one.serial).is_some_and(|known| known.until >= one.until) {
-            return;
+        if let Some(known) = credentials.revoked.get(one.id()) {
+            let adds_key = known.key.is_empty() && !one.key.is_empty();
+            if known.until >= one.until && known.issued_before >= one.issued_before && !adds_key {
+                return;
+            }
+            one.until = one.until.max(known.until);
+            one.issued_before = one.issued_before.max(known.issued_before);
+            if !adds_key {
+                one.key.clone_from(&known.key);
+            }
         }
         credentials.revision = work.index;
-        credentials.revoked.insert(one.serial.clone(), one.clone());
-        let (serial, holder) = (one.serial.clone(), one.holder.clone());
-        work.emit(None, Event::CertificateRevoked(one));
-        let reason = format!("certificate {serial}, which created it, was revoked");
-        self.revoke_api_tokens(work, |token| token.certificate == serial, &reason);
-        self.outdate_approvals_of(work, &holder);
+        credentials.revoked.insert(one.id().into(), one.clone());
+        work.emit(None, Event::CertificateRevoked(one.clone()));
+        if one.issued_before.is_some() {
+            let subject = one.holder.replacen(' ', ":", 1);
+            self.revoke_api_tokens(
+                work,
+                |token| !token.certificate.is_empty() && token.holder.subject() == subject,
+                &format!("the certificates of {} were revoked", one.holder),
+            );
+        } else {
+            let reason = format!("certificate {}, which created it, was revoked", one.serial);
+            self.revoke_api_tokens(work, |token| token.certificate == one.serial, &reason);
+        }
+        self.outdate_approvals_of(work, &one.holder);
     }
 
     fn invite(
@@ -262,6 +283,7 @@ fn revocation_of(invitation: &Invitation, reason: &str) -> Revocation {
         holder: format!("agent {:.80}", invitation.member.name),
         until: invitation.certificate_ends,
         reason: reason.into(),
+        ..Revocation::default()
     }
 }
 
@@ -273,7 +295,16 @@ fn check_lifetime(lasting: Duration) -> Result<(), Rejection> {
 }
 
 fn check_revocation(one: &Revocation, now: Timestamp) -> Result<(), Rejection> {
-    if canonical_serial(&one.serial).as_ref() != Some(&one.serial) {
+    if !one.key.is_empty() && Hash::from_hex(&one.key).is_none_or(|key| key.to_string() != one.key)
+    {
+        return Err(invalid("key", "write 64 lower-case hexadecimal digits"));
+    }
+    if one.issued_before.is_some() {
+        let role = one.holder.split_once(' ').map(|(role, _)| role);
+        if !one.serial.is_empty() || !matches!(role, Some("agent" | "user" | "workload")) {
+            return Err(invalid("holder", "name a holder such as `user ada`, and no serial"));
+        }
+    } else if canonical_serial(&one.serial).as_ref() != Some(&one.serial) {
         return Err(invalid(
             "serial",
             "write 1 to 64 hexadecimal digits, as `holdfast ca list` does",

@@ -21,12 +21,13 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::access::api_tokens::{NewApiToken, StoredApiToken};
+use crate::access::revocation_list::RevocationList;
 use crate::cluster::membership::Member;
 
 /// Revoked certificates and open tokens.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Credentials {
-    /// Revoked certificates by serial.
+    /// Revocations by [`Revocation::id`].
     pub revoked: BTreeMap<String, Revocation>,
     /// Log index of the last revocation.
     pub revision: u64,
@@ -64,7 +65,17 @@ impl Credentials {
     ///
     /// Renewal keeps the key, so an older certificate must not replace a revoked successor.
     pub fn blocks_renewal(&self, holder: &str, ends: Timestamp) -> bool {
-        self.revoked.values().any(|one| one.holder == holder && one.until >= ends)
+        // The others match older certificates themselves, and must not block a new key.
+        let is_by_serial = |one: &&Revocation| one.key.is_empty() && one.issued_before.is_none();
+        self.revoked
+            .values()
+            .filter(is_by_serial)
+            .any(|one| one.holder == holder && one.until >= ends)
+    }
+
+    /// Returns the rules of all revocations.
+    pub fn revocation_list(&self) -> RevocationList {
+        self.revoked.values().flat_map(Revocation::rules).collect()
     }
 }
 
@@ -91,9 +102,9 @@ impl ReusableToken {
 }
 
 /// A certificate that nobody accepts any more.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revocation {
-    /// Serial of the certificate, as [`canonical_serial`] writes it.
+    /// Serial of the certificate, as [`canonical_serial`] writes it; empty with `issued_before`.
     pub serial: String,
     /// Holder of the certificate, such as `user ada`; empty if it is not known.
     pub holder: String,
@@ -101,11 +112,21 @@ pub struct Revocation {
     pub until: Timestamp,
     /// Reason for the revocation.
     pub reason: String,
+    /// Hash of a public key whose certificates are all revoked, or empty.
+    #[serde(default)]
+    pub key: String,
+    /// Revokes every certificate of the holder that was issued before this time.
+    pub issued_before: Option<Timestamp>,
 }
 
 impl Revocation {
     /// Time for which it outlasts its certificate, because a clock may be behind.
     const OUTLASTS: Duration = Duration::from_secs(86_400);
+
+    /// Returns the serial, or the holder of a revocation by name.
+    pub fn id(&self) -> &str {
+        if self.issued_before.is_some() { &self.holder } else { &self.serial }
+    }
 
     /// Returns the time at which it is forgotten.
     pub fn forgotten_at(&self) -> Timestamp {

@@ -14,5 +14,6 @@ mod lockdown;
 mod privileged_declarations;
 mod quotas;
 pub mod rbac;
+pub mod revocation_list;
 pub mod sealed_parts;
 pub mod sealing;

@@ -48,7 +48,13 @@ pub(crate) fn command(words: &Words, records: &[Record]) -> Command {
         _ => {
             let (holder, until) =
                 (text("holder").replace(':', " "), START + Duration::from_hours(24));
-            let one = Revocation { serial: name.into(), holder, until, reason: "lost".into() };
+            let one = Revocation {
+                serial: name.into(),
+                holder,
+                until,
+                reason: "lost".into(),
+                ..Revocation::default()
+            };
             CredentialChange::Revoke { certificates: vec![one], if_revision: None }
         }
     })

@@ -576,7 +576,7 @@ const SHAPES: &[Shape] = shapes! {
     RetentionReport [ Prune Stream Problem ]
     ReusableToken { digest voter uses created_at expires_at }
     Revision { revision at actor reason ticket created deleted declared bytes }
-    Revocation { serial holder until reason }
+    Revocation { serial holder until reason key @19 issued_before @19 }
     Risk [ low medium high ]
     Role { allow }
     RoleBinding { role subjects on until limit_reads @18 }

@@ -154,8 +154,8 @@ struct Entitled {
     sender: Sender,
     /// The cluster of the certificate. `None` without TLS allows any cluster.
     cluster: Option<String>,
-    /// The serial of the certificate, and who knows whether it is revoked by now.
-    serial: Option<(String, ServerTls)>,
+    /// The certificate, and who knows whether it is revoked by now.
+    certificate: Option<(Arc<CertificateFacts>, ServerTls)>,
 }
 
 impl Entitled {
@@ -165,15 +165,15 @@ impl Entitled {
     /// `tls` requires the certificate of an agent.
     fn of(request: &Request<()>, tls: Option<&ServerTls>) -> Result<Self, String> {
         let Some(tls) = tls else {
-            return Ok(Self { sender: Sender::Unproven, cluster: None, serial: None });
+            return Ok(Self { sender: Sender::Unproven, cluster: None, certificate: None });
         };
         let certificates = request.peer_certs();
         let leaf = certificates.as_deref().and_then(|chain| chain.first());
         let leaf = leaf.ok_or("the connection presents no certificate")?;
         let Identity { kind, name, cluster, .. } = Identity::of(leaf).map_err(|e| e.to_string())?;
-        let serial = CertificateFacts::of(leaf).map(|facts| (facts.serial, tls.clone()));
+        let certificate = CertificateFacts::of(leaf).map(|facts| (Arc::new(facts), tls.clone()));
         match kind {
-            ActorKind::Agent => Ok(Self { sender: Sender::Certified(name), cluster, serial }),
+            ActorKind::Agent => Ok(Self { sender: Sender::Certified(name), cluster, certificate }),
             _ => Err(format!(
                 "the certificate of {name} is not an agent certificate; only agents may use the peer port"
             )),
@@ -186,7 +186,10 @@ impl Entitled {
     }
 
     fn check(&self, head: &pb::PeerMessage) -> Result<(), PeerRefusal> {
-        if let Some((serial, _)) = self.serial.as_ref().filter(|(one, tls)| tls.has_revoked(one)) {
+        if let Some((certificate, tls)) = &self.certificate
+            && tls.rejects(certificate)
+        {
+            let serial = &certificate.serial;
             let why = format!(
                 "the sender's certificate {serial} is revoked; give it a new one with `holdfast ca renew`"
             );

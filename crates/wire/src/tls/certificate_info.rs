@@ -4,6 +4,7 @@ use std::path::Path;
 
 use data_encoding::{BASE64, HEXLOWER};
 use holdfast_state::access::credentials::canonical_serial;
+use holdfast_state::access::revocation_list::CertificateId;
 use holdfast_types::Timestamp;
 use holdfast_types::hash::Hash;
 use rustls_pki_types::CertificateDer;
@@ -11,6 +12,7 @@ use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 use super::material::{certificates, read};
 use super::{Identity, TlsError};
+use crate::ca::BACKDATED;
 use crate::pb::v1 as pb;
 
 /// What a certificate says of itself.
@@ -30,6 +32,7 @@ pub struct CertificateFacts {
     pub ends: Timestamp,
     /// Its public key in DER.
     pub public_key: Vec<u8>,
+    key_hash: String,
     der: Vec<u8>,
 }
 
@@ -54,6 +57,7 @@ impl CertificateFacts {
             begins: stamp(parsed.validity().not_before.timestamp()),
             ends: stamp(parsed.validity().not_after.timestamp()),
             public_key: parsed.public_key().raw.to_vec(),
+            key_hash: Hash::of(parsed.public_key().raw).to_string(),
             der: der.to_vec(),
         })
     }
@@ -88,6 +92,16 @@ impl CertificateFacts {
             && known.iter().any(|one| one.verify_signature(key, signed, signature).is_ok())
     }
 
+    /// The fields that a revocation can match.
+    pub fn id(&self) -> CertificateId<'_> {
+        CertificateId {
+            serial: &self.serial,
+            key: &self.key_hash,
+            holder: &self.holder,
+            issued_at: self.begins + BACKDATED,
+        }
+    }
+
     /// The certificate in DER.
     pub fn der(&self) -> &[u8] {
         &self.der
@@ -106,6 +120,8 @@ impl CertificateFacts {
             fingerprint: self.fingerprint.to_string(),
             holder: self.holder.clone(),
             expires_at_ms: self.ends.0,
+            key: self.key_hash.clone(),
+            issued_at_ms: self.id().issued_at.0,
             signer: signer.map(|signer| signer.fingerprint.to_string()).unwrap_or_default(),
         }
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
+use holdfast_state::access::revocation_list::{RevocationList, RevocationRule};
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -25,7 +26,7 @@ use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::material::HANDSHAKE_TIMEOUT;
 use super::trust::{Secured, Seen, Trust, Unrevoked};
-use super::{JoinDesk, TlsMaterial, join};
+use super::{CertificateFacts, JoinDesk, TlsMaterial, join};
 use crate::pb::v1::SeenClient;
 
 /// The pause after an accept that failed, as for want of descriptors: what waits keeps the listener readable.
@@ -104,14 +105,19 @@ impl LiveTls {
     }
 
     /// From here on, the certificates with these serials are refused, and no others.
+    pub fn revoke(&self, serials: BTreeSet<String>) {
+        self.enforce(serials.into_iter().map(RevocationRule::Serial).collect());
+    }
+
+    /// From here on, the certificates that this list covers are refused, and no others.
     ///
     /// Connections to other agents stay, unless one of them showed such a certificate.
-    pub fn revoke(&self, serials: BTreeSet<String>) {
-        if *self.revoked() == serials {
+    pub fn enforce(&self, list: RevocationList) {
+        if *self.trust.borrow().revoked == list {
             return;
         }
         self.trust.send_modify(|trust| {
-            trust.revoked = Arc::new(serials);
+            trust.revoked = Arc::new(list);
             let verifier = self.client.borrow().verifier.clone();
             if verifier.is_some_and(|verifier| verifier.revoke(trust.revoked.clone())) {
                 self.client.send_replace(Dialler::of(trust));
@@ -121,7 +127,7 @@ impl LiveTls {
 
     /// The serials that are refused.
     pub fn revoked(&self) -> Arc<BTreeSet<String>> {
-        self.trust.borrow().revoked.clone()
+        Arc::new(self.trust.borrow().revoked.serials().clone())
     }
 
     /// What is in use.
@@ -200,9 +206,15 @@ impl ServerTls {
         seen.clients(material.authorities())
     }
 
-    /// Whether the certificate with this serial is revoked.
+    /// Whether this certificate is revoked by its serial, its key or its holder.
+    pub fn rejects(&self, certificate: &CertificateFacts) -> bool {
+        let Source::Live(trust, _) = &self.source else { return false };
+        trust.borrow().revoked.covers(certificate.id())
+    }
+
+    /// Whether this serial is revoked individually. Access checks need [`Self::rejects`].
     pub fn has_revoked(&self, serial: &str) -> bool {
-        matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.contains(serial))
+        matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.serials().contains(serial))
     }
 
     /// The connections that come in and complete a handshake, in the order in which they do. Each shows what is in use

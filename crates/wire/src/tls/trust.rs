@@ -4,7 +4,7 @@
 //! But no connection outlasts the trust in its certificate by more than [`LAST_WORDS`]. This also
 //! holds when its authority leaves the bundle. A certificate that merely ends closes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use holdfast_state::ActorKind;
+use holdfast_state::access::revocation_list::RevocationList;
 use holdfast_types::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -32,14 +33,11 @@ const LAST_WORDS: Duration = Duration::from_secs(1);
 /// Most clients whose last connection is remembered, and most servers; the oldest client goes first.
 const MOST_SEEN: usize = 1024;
 
-/// Serials of revoked certificates.
-pub(super) type Serials = Arc<BTreeSet<String>>;
-
 /// Whom an agent trusts.
 #[derive(Debug, Clone)]
 pub(super) struct Trust {
     pub(super) material: TlsMaterial,
-    pub(super) revoked: Serials,
+    pub(super) revoked: Arc<RevocationList>,
 }
 
 /// The last connection of each user and workload.
@@ -101,12 +99,12 @@ impl<IO> Secured<IO> {
             return Self { stream, trusted: None };
         };
         let at = UnixTime::now();
-        if !trust.borrow().revoked.contains(&facts.serial) {
+        if !trust.borrow().revoked.covers(facts.id()) {
             seen.note(&facts, at);
         }
         let trusted = async move {
             let has_ended = |now: &Trust| {
-                now.revoked.contains(&facts.serial)
+                now.revoked.covers(facts.id())
                     || now.material.authorities() != shaken.authorities()
                         && !now.material.accepts(&chain, at)
             };
@@ -189,20 +187,27 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<IO> {
 #[derive(Debug)]
 pub(super) struct Unrevoked {
     usual: Arc<WebPkiServerVerifier>,
-    /// The revoked serials, and those of the servers that were taken.
-    serials: Mutex<(Serials, BTreeSet<String>)>,
+    servers: Mutex<Servers>,
+}
+
+#[derive(Debug)]
+struct Servers {
+    revoked: Arc<RevocationList>,
+    /// The certificates that passed verification, by serial.
+    accepted: BTreeMap<String, CertificateFacts>,
 }
 
 impl Unrevoked {
-    pub(super) fn new(usual: Arc<WebPkiServerVerifier>, revoked: Serials) -> Self {
-        Self { usual, serials: Mutex::new((revoked, BTreeSet::new())) }
+    pub(super) fn new(usual: Arc<WebPkiServerVerifier>, revoked: Arc<RevocationList>) -> Self {
+        Self { usual, servers: Mutex::new(Servers { revoked, accepted: BTreeMap::new() }) }
     }
 
-    /// Refuses these from now on. Returns whether it may have taken one of them before.
-    pub(super) fn revoke(&self, revoked: Serials) -> bool {
-        let mut serials = self.serials.lock().unwrap_or_else(PoisonError::into_inner);
-        serials.0 = revoked;
-        serials.1.len() >= MOST_SEEN || !serials.0.is_disjoint(&serials.1)
+    /// Refuses these from now on. Returns whether it may have accepted one of them before.
+    pub(super) fn revoke(&self, revoked: Arc<RevocationList>) -> bool {
+        let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_affected = servers.accepted.values().any(|one| revoked.covers(one.id()));
+        servers.revoked = revoked;
+        servers.accepted.len() >= MOST_SEEN || is_affected
     }
 }
 
@@ -216,13 +221,13 @@ impl ServerCertVerifier for Unrevoked {
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
         let verified = self.usual.verify_server_cert(leaf, intermediates, name, ocsp, now)?;
-        let serial = CertificateFacts::of(leaf).ok_or(CertificateError::BadEncoding)?.serial;
-        let mut serials = self.serials.lock().unwrap_or_else(PoisonError::into_inner);
-        if serials.0.contains(&serial) {
+        let facts = CertificateFacts::of(leaf).ok_or(CertificateError::BadEncoding)?;
+        let mut servers = self.servers.lock().unwrap_or_else(PoisonError::into_inner);
+        if servers.revoked.covers(facts.id()) {
             return Err(CertificateError::Revoked.into());
         }
-        if serials.1.len() < MOST_SEEN {
-            serials.1.insert(serial);
+        if servers.accepted.len() < MOST_SEEN {
+            servers.accepted.insert(facts.serial.clone(), facts);
         }
         Ok(verified)
     }

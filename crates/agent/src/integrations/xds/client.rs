@@ -19,8 +19,8 @@ pub(super) struct XdsClient {
     group: Group,
     agent: AgentId,
     actor: Actor,
-    /// What knows the revocations, and the serial of the client's certificate.
-    certificate: Option<(ServerTls, String)>,
+    /// What knows the revocations, and the client's certificate.
+    certificate: Option<(ServerTls, Arc<CertificateFacts>)>,
     scope: Option<ReadScope>,
     state: AgentState,
 }
@@ -53,15 +53,15 @@ impl XdsClient {
         };
         let facts = CertificateFacts::of(certificate);
         let client =
-            facts.and_then(|facts| Some((facts.identity.filter(is_client)?, facts.serial)));
-        let (identity, serial) = client.ok_or_else(|| {
+            facts.and_then(|facts| Some((facts.identity.clone().filter(is_client)?, facts)));
+        let (identity, facts) = client.ok_or_else(|| {
             Status::unauthenticated(format!(
                 "the certificate names no workload or user of cluster {}; issue one with \
                  `holdfast ca issue workload NAME`",
                 config.cluster.id
             ))
         })?;
-        let certificate = Some((tls.clone(), serial));
+        let certificate = Some((tls.clone(), Arc::new(facts)));
         Ok(Self { actor: identity.actor(), certificate, ..Self::anonymous(group, config) })
     }
 
@@ -77,9 +77,10 @@ impl Client for XdsClient {
     }
 
     fn refresh(&mut self) -> Result<bool, Status> {
-        if let Some((tls, serial)) = &self.certificate
-            && tls.has_revoked(serial)
+        if let Some((tls, certificate)) = &self.certificate
+            && tls.rejects(certificate)
         {
+            let serial = &certificate.serial;
             return Err(Status::unauthenticated(format!(
                 "certificate {serial} is revoked; get a new one with `holdfast ca renew`"
             )));

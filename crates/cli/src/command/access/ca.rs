@@ -12,7 +12,7 @@ mod revoke;
 mod rotate;
 mod rotation_blockers;
 pub mod store;
-mod usage;
+pub(crate) mod usage;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};

@@ -48,11 +48,14 @@ pub(crate) struct CreateArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct RevokeArgs {
     /// ID of the token, as shown by `holdfast token list`.
-    #[arg(required_unless_present = "holder")]
+    #[arg(required_unless_present_any = ["holder", "name"])]
     id: Option<u64>,
     /// Revoke all tokens that act as this identity, such as user:ada or workload:ci.
     #[arg(long, conflicts_with = "id", value_name = "SUBJECT")]
     holder: Option<String>,
+    /// Revoke the tokens with this name. Add --holder if several identities use the name.
+    #[arg(long, conflicts_with = "id", value_name = "NAME")]
+    name: Option<String>,
     /// Reason for the revocation, recorded in the audit log.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
@@ -115,9 +118,9 @@ async fn list(client: &Client) -> Result<Page, Failure> {
 }
 
 async fn revoke(args: RevokeArgs, client: &Client) -> Result<Page, Failure> {
-    let ids = match &args.holder {
-        Some(subject) => held_by(subject, client).await?,
-        None => args.id.into_iter().collect(),
+    let ids = match args.id {
+        Some(id) => vec![id],
+        None => select(&args, &fetch(client).await?.tokens)?,
     };
     let mut lines = Vec::new();
     for (part, &id) in ids.iter().enumerate() {
@@ -131,14 +134,22 @@ async fn revoke(args: RevokeArgs, client: &Client) -> Result<Page, Failure> {
     Ok(Page::line(json!({ "revoked": ids }), lines.join("\n")))
 }
 
-/// Returns the tokens of an identity, the newest first, because revoking one revokes those that it created.
-async fn held_by(subject: &str, client: &Client) -> Result<Vec<u64>, Failure> {
-    let tokens = fetch(client).await?.tokens;
-    let held = tokens.iter().rev().filter(|token| holder(token) == subject);
-    let ids: Vec<u64> = held.map(|token| token.id).collect();
-    if ids.is_empty() {
-        let problem = format!("you can see no API token of {}", shown(subject));
-        return Err(Failure::error(problem).next("write the holder as `holdfast token list` does"));
+/// Returns the matching tokens, the newest first, because revoking one revokes those that it created.
+fn select(args: &RevokeArgs, tokens: &[pb::ApiToken]) -> Result<Vec<u64>, Failure> {
+    let matches = |token: &&pb::ApiToken| {
+        args.holder.as_ref().is_none_or(|subject| holder(token) == *subject)
+            && args.name.as_ref().is_none_or(|name| token.name == *name)
+    };
+    let selected: Vec<&pb::ApiToken> = tokens.iter().rev().filter(matches).collect();
+    let Some(first) = selected.first() else {
+        let named = args.name.iter().map(|name| format!(" named {}", shown(name)));
+        let held = args.holder.iter().map(|subject| format!(" of {}", shown(subject)));
+        let problem = format!("you can see no API token{}", named.chain(held).collect::<String>());
+        return Err(Failure::error(problem).next("write it as `holdfast token list` does"));
+    };
+    if selected.iter().any(|token| holder(token) != holder(first)) {
+        let problem = format!("several identities have a token named {}", shown(&first.name));
+        return Err(Failure::error(problem).next("choose one with --holder"));
     }
-    Ok(ids)
+    Ok(selected.iter().map(|token| token.id).collect())
 }

@@ -25,6 +25,7 @@ use tokio::time::Instant;
 use self::report::Ending;
 use self::stage::Offer;
 use crate::client::{Client, restores};
+use crate::command::access::ca::usage::certificate_id;
 use crate::command::backup::Keys;
 use crate::command::backup::newest::Backup;
 use crate::exit::Exit;
@@ -163,9 +164,9 @@ async fn check_certificates(client: &Client, state: &State) -> Result<(), Failur
     let nodes = survey.members.into_iter().filter_map(|member| member.answer.ok()?.node);
     let own = client.connection().security.material().map(|own| own.certificate().info(None));
     let shown = nodes.filter_map(|node| node.certificate).chain(own);
-    let revoked = &state.snapshot().credentials.revoked;
+    let revoked = state.snapshot().credentials.revocation_list();
     let holders: Vec<String> =
-        shown.filter(|one| revoked.contains_key(&one.serial)).map(|one| one.holder).collect();
+        shown.filter(|one| revoked.covers(certificate_id(one))).map(|one| one.holder).collect();
     if holders.is_empty() {
         return Ok(());
     }

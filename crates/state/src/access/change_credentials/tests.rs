@@ -84,6 +84,7 @@ impl World {
             holder: String::new(),
             until: self.at + HOUR,
             reason: "lost".into(),
+            ..Revocation::default()
         }
     }
 

@@ -17,7 +17,14 @@ use crate::pb::v1 as pb;
 
 enumeration!(JoinStep, JoinStep { Invited, Claimed, Joined, Ended });
 
-message!(Revocation => pb::Revocation { serial, holder, until as until_ms: Millis, reason });
+message!(Revocation => pb::Revocation {
+    serial,
+    holder,
+    until as until_ms: Millis,
+    reason,
+    key,
+    issued_before as issued_before_ms: Option<Millis>,
+});
 
 impl Convert for Invitation {
     type Proto = pb::Invitation;
@@ -83,7 +90,7 @@ impl Convert for Credentials {
         let api_tokens: Vec<StoredApiToken> = from_list("api_tokens", proto.api_tokens)?;
         let named = |token: JoinToken| (token.invitation.member.name.clone(), token);
         Ok(Self {
-            revoked: revoked.into_iter().map(|one| (one.serial.clone(), one)).collect(),
+            revoked: revoked.into_iter().map(|one| (one.id().to_owned(), one)).collect(),
             revision: proto.revision,
             tokens: tokens.into_iter().map(named).collect(),
             due: proto.due_ms.map(Timestamp),

@@ -16,8 +16,11 @@ fn digest() -> impl Strategy<Value = holdfast_types::hash::Hash> {
 }
 
 prop_compose! {
-    fn revocation()((serial, holder, reason) in (text(), text(), text()), until in stamp()) -> Revocation {
-        Revocation { serial, holder, until, reason }
+    fn revocation()(
+        (serial, holder, reason, key) in (text(), text(), text(), text()),
+        (until, issued_before) in (stamp(), of(stamp())),
+    ) -> Revocation {
+        Revocation { serial, holder, until, reason, key, issued_before }
     }
 }
 
@@ -118,7 +121,7 @@ pub(crate) fn kept_credentials() -> impl Strategy<Value = Credentials> {
         let name = invitation.member.name.clone();
         let token = JoinToken { id: AgentId(revision), invitation, expires_at, claim };
         let (revoked, tokens) =
-            ([(revoked.serial.clone(), revoked)].into(), [(name, token)].into());
+            ([(revoked.id().to_owned(), revoked)].into(), [(name, token)].into());
         Credentials { revoked, revision, tokens, due: Some(expires_at), reusable, api_tokens }
     })
 }

@@ -7,7 +7,7 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
 use super::store::{Store, read};
-use super::usage::Usage;
+use super::usage::{Usage, certificate_id};
 use crate::failure::Failure;
 use crate::output::{Page, Table, json as told};
 use crate::session::Session;
@@ -48,7 +48,8 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
             Some(format!("showing only the local directory: {}", failure.message())),
         ),
     };
-    let revoked = usage.known.revoked.iter().map(|one| pb::CertificateInfo {
+    let by_serial = usage.known.revoked.iter().filter(|one| one.issued_before_ms.is_none());
+    let revoked = by_serial.map(|one| pb::CertificateInfo {
         serial: one.serial.clone(),
         holder: one.holder.clone(),
         expires_at_ms: one.until_ms,
@@ -83,10 +84,11 @@ fn filed(store: Store<'_>) -> Vec<Row> {
 fn page(rows: &[Row], usage: &Usage, now: Timestamp) -> Page {
     let mut table = Table::new(["HOLDER", "STATE", "UNTIL", "SERIAL", "FILE"]);
     let mut data: Vec<Value> = Vec::new();
+    let list = usage.revocation_list();
     for Row { info, file, is_marked } in rows {
         let revoked = usage.known.revoked.iter().find(|one| one.serial == info.serial);
         let state = match () {
-            () if revoked.is_some() || *is_marked => "revoked",
+            () if list.covers(certificate_id(info)) || *is_marked => "revoked",
             () if info.expires_at_ms <= now.0 => "expired",
             () if usage.certificates().any(|one| one.serial == info.serial) => "in use",
             () => "valid",
@@ -110,7 +112,20 @@ fn page(rows: &[Row], usage: &Usage, now: Timestamp) -> Page {
     if let Some(token) = reusable {
         data["reusable_token"] = told::of(token);
     }
-    let page = reusable.iter().fold(Page::new(data).table(table), |page, token| {
+    let by_name = || usage.known.revoked.iter().filter(|one| one.issued_before_ms.is_some());
+    let describe = |one: &pb::Revocation| {
+        json!({
+            "holder": one.holder,
+            "issued_before_ms": one.issued_before_ms,
+            "reason": one.reason,
+        })
+    };
+    data["revoked_holders"] = by_name().map(describe).collect();
+    let page = by_name().fold(Page::new(data).table(table), |page, one| {
+        let time = humanize::moment(one.issued_before_ms());
+        page.text(format!("every certificate of {} issued before {time} is revoked", one.holder))
+    });
+    let page = reusable.iter().fold(page, |page, token| {
         let (hosts, until) =
             (humanize::count(token.uses as usize, "host"), humanize::moment(token.expires_at_ms));
         page.text(format!("the reusable join token is valid for {hosts} until {until}"))

@@ -1,20 +1,24 @@
 //! `holdfast ca revoke`: the cluster refuses certificates from now on.
 //!
-//! A lost key is lost for every certificate that has it, so those of the directory go with it. No
+//! A lost key is lost for every certificate that has it, so renewed copies go with it. No
 //! revocation may leave fewer than a majority of any group's voters with a certificate that counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use holdfast_state::access::credentials::canonical_serial;
 use holdfast_types::Timestamp;
-use holdfast_types::logic_version::MANAGED_CREDENTIALS;
+use holdfast_types::logic_version::{CREDENTIAL_INVENTORY, MANAGED_CREDENTIALS};
+use holdfast_types::time::millis;
+use holdfast_wire::ca::MAX_VALIDITY_DAYS;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::CertificateFacts;
 use serde_json::json;
 
+use super::DAYS;
 use super::store::{Filed, Store, read};
-use super::usage::{AgentUse, Usage};
+use super::usage::{AgentUse, Usage, certificate_id};
 use crate::client::{Client, rpc};
 use crate::clock;
 use crate::exit::Exit;
@@ -22,6 +26,8 @@ use crate::failure::Failure;
 use crate::output::Page;
 use crate::session::Session;
 use crate::survey::knowing;
+
+const DAY: Duration = Duration::from_secs(86_400);
 
 /// Arguments of `ca revoke`.
 #[derive(Debug, clap::Args)]
@@ -33,7 +39,7 @@ pub(crate) struct Args {
     /// Certificate serial number, in hexadecimal (repeatable).
     #[arg(long, value_name = "SERIAL", group = "which", value_parser = serial)]
     serial: Vec<String>,
-    /// Revoke all certificates of this holder, including old ones (repeatable).
+    /// Revoke all certificates issued so far to this holder, such as ada or user:ada (repeatable).
     #[arg(long, value_name = "NAME", group = "which")]
     name: Vec<String>,
     /// Reason, for the audit log.
@@ -51,7 +57,7 @@ fn serial(text: &str) -> Result<String, &'static str> {
     canonical_serial(text).ok_or("use hexadecimal digits, as shown by `holdfast ca list`")
 }
 
-/// Certificates to revoke, by serial.
+/// Certificates to revoke, by serial. An entry without a serial stands for all of its holder.
 pub(super) type Chosen = BTreeMap<String, pb::CertificateInfo>;
 
 pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
@@ -75,13 +81,9 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     let named: Vec<String> = chosen.values().map(named).collect();
     session.confirm(&format!("permanently revoke {}", named.join(", ")))?;
 
-    let revocation = |one: &pb::CertificateInfo| pb::Revocation {
-        serial: one.serial.clone(),
-        holder: one.holder.clone(),
-        // A certificate that has ended may still have a connection.
-        until_ms: one.expires_at_ms.max(clock::now().0),
-        reason: args.reason.clone(),
-    };
+    // Certificates have their time of issue in whole seconds.
+    let cutoff = Timestamp((clock::now().0 / 1000 + 1) * 1000);
+    let revocation = |one| revocation(one, &args.reason, cutoff, usage.logic_version);
     let message = pb::RevokeCertificatesRequest {
         request_id: client.request_id(),
         certificates: chosen.values().map(revocation).collect(),
@@ -90,6 +92,10 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     };
     client.begin_again();
     let answer = rpc!(client.settle("revoke"), credentials.revoke_certificates(message)).await?;
+    if !args.name.is_empty() {
+        // A certificate that is issued after this command must be valid.
+        tokio::time::sleep(cutoff.since(clock::now())).await;
+    }
     let store = Store(&args.dir);
     for one in store.all().iter().filter(|one| chosen.contains_key(&one.facts.serial)) {
         let marked = store.mark_revoked(&one.facts.serial);
@@ -99,10 +105,78 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     }
     let verb = if answer.changed { "is revoked" } else { "was already revoked" };
     let lines: Vec<String> = named.iter().map(|one| format!("{one} {verb}")).collect();
-    let revoked: Vec<_> =
-        chosen.values().map(|one| json!({ "serial": one.serial, "holder": one.holder })).collect();
-    let data = json!({ "revoked": revoked, "changed": answer.changed, "warnings": warnings });
+    let revoked: Vec<_> = chosen
+        .values()
+        .filter(|one| !one.serial.is_empty())
+        .map(|one| json!({ "serial": one.serial, "holder": one.holder }))
+        .collect();
+    let holders: Vec<_> =
+        chosen.values().filter(|one| one.serial.is_empty()).map(|one| &one.holder).collect();
+    let data = json!({
+        "revoked": revoked,
+        "holders": holders,
+        "changed": answer.changed,
+        "warnings": warnings,
+    });
     Ok(Page::line(data, lines.join("\n")).warnings(warnings))
+}
+
+fn revocation(
+    one: &pb::CertificateInfo,
+    reason: &str,
+    cutoff: Timestamp,
+    logic_version: u32,
+) -> pb::Revocation {
+    let mut revocation = pb::Revocation {
+        serial: one.serial.clone(),
+        holder: one.holder.clone(),
+        // A certificate that has expired may still have a connection.
+        until_ms: one.expires_at_ms.max(cutoff.0),
+        reason: reason.to_owned(),
+        key: String::new(),
+        issued_before_ms: one.serial.is_empty().then_some(cutoff.0),
+    };
+    if logic_version >= CREDENTIAL_INVENTORY && !one.key.is_empty() {
+        // A copy that was renewed just now lasts for another lifetime, or for the default one.
+        let lifetime = Timestamp(one.expires_at_ms).since(Timestamp(one.issued_at_ms));
+        let lifetime = lifetime.clamp(DAY * DAYS, DAY * MAX_VALIDITY_DAYS);
+        // Whole days, so that repeating the command changes nothing.
+        let copy_ends = Timestamp((cutoff + lifetime).0.next_multiple_of(millis(DAY)));
+        revocation.until_ms = revocation.until_ms.max(copy_ends.0);
+        revocation.key.clone_from(&one.key);
+    }
+    revocation
+}
+
+/// Returns the holders that `NAME` or `ROLE:NAME` means. Only the latter may be unknown.
+fn holders_named(
+    name: &str,
+    known: &[pb::CertificateInfo],
+    logic_version: u32,
+) -> Result<Vec<String>, Failure> {
+    let exact = match name.split_once(':') {
+        Some((role @ ("agent" | "user" | "workload"), name)) => Some(format!("{role} {name}")),
+        _ => None,
+    };
+    let is_meant = |holder: &&String| {
+        exact.as_ref() == Some(*holder)
+            || holder.split_once(' ').is_some_and(|(_, own)| own == name)
+    };
+    let mut holders: Vec<String> =
+        known.iter().map(|one| &one.holder).filter(is_meant).cloned().collect();
+    let mut next = "specify the CA directory with --dir".to_owned();
+    if logic_version >= CREDENTIAL_INVENTORY {
+        holders.extend(exact);
+        next = format!(
+            "check the name in `holdfast ca list`; to revoke certificates that were never used, \
+             add the role (user, workload or agent), as in --name user:{name}"
+        );
+    }
+    if holders.is_empty() {
+        let message = format!("neither the directory nor an agent knows a certificate of {name}");
+        return Err(Failure::error(message).next(next));
+    }
+    Ok(holders)
 }
 
 /// Reads the register, if the agents have said that there are region groups.
@@ -119,6 +193,7 @@ async fn region_groups(client: &Client) -> Result<Vec<pb::RegionGroup>, Failure>
 fn named(one: &pb::CertificateInfo) -> String {
     match one.holder.as_str() {
         "" => format!("certificate {}", one.serial),
+        holder if one.serial.is_empty() => format!("every certificate issued so far to {holder}"),
         holder => format!("certificate {} of {holder}", one.serial),
     }
 }
@@ -142,27 +217,18 @@ fn choose(args: &Args, usage: &Usage, authorities: &[CertificateFacts]) -> Resul
     let shown = usage.certificates().cloned();
     let known: Vec<pb::CertificateInfo> =
         filed.iter().map(|one| one.info(None)).chain(shown).collect();
+    let mut holders = BTreeSet::new();
     for name in &args.name {
-        let is_it = |one: &&pb::CertificateInfo| {
-            one.holder.split_once(' ').is_some_and(|(_, own)| own == name)
-        };
-        if !known.iter().any(|one| is_it(&one)) {
-            let message = format!(
-                "neither the directory {} nor an agent knows a certificate of {name}",
-                args.dir.display()
-            );
-            return Err(Failure::error(message).next("specify the CA directory with --dir"));
-        }
-        serials.extend(known.iter().filter(is_it).map(|one| one.serial.clone()));
+        holders.extend(holders_named(name, &known, usage.logic_version)?);
     }
-    let lost: Vec<&Vec<u8>> = filed
-        .iter()
-        .filter(|one| serials.contains(&one.serial))
-        .map(|one| &one.public_key)
-        .collect();
-    serials.extend(
-        filed.iter().filter(|one| lost.contains(&&one.public_key)).map(|one| one.serial.clone()),
-    );
+    let is_named =
+        |one: &&pb::CertificateInfo| serials.contains(&one.serial) || holders.contains(&one.holder);
+    let named: Vec<&pb::CertificateInfo> = known.iter().filter(is_named).collect();
+    let has_lost_key = |one: &&pb::CertificateInfo| {
+        !one.key.is_empty() && named.iter().any(|lost| lost.key == one.key)
+    };
+    let copies = known.iter().filter(has_lost_key);
+    serials.extend(named.iter().copied().chain(copies).map(|one| one.serial.clone()));
 
     // No certificate outlasts all authorities.
     let last = authorities.iter().map(|one| one.ends).max().unwrap_or(Timestamp(0));
@@ -174,7 +240,14 @@ fn choose(args: &Args, usage: &Usage, authorities: &[CertificateFacts]) -> Resul
         };
         (serial.clone(), known.iter().find(|one| one.serial == serial).cloned().unwrap_or(unknown))
     };
-    Ok(serials.into_iter().map(found).collect())
+    let mut chosen: Chosen = serials.into_iter().map(found).collect();
+    if usage.logic_version >= CREDENTIAL_INVENTORY {
+        for holder in holders {
+            let all = pb::CertificateInfo { holder, expires_at_ms: last.0, ..Default::default() };
+            chosen.insert(all.holder.clone(), all);
+        }
+    }
+    Ok(chosen)
 }
 
 /// Returns warnings about agents that are cut off. Errors: too few voters would be left.
@@ -183,8 +256,9 @@ pub(super) fn check_quorum(
     groups: &[pb::RegionGroup],
     chosen: &Chosen,
 ) -> Result<Vec<String>, Failure> {
+    let revoked = usage.revocation_list();
     let is_hit = |agent: &&AgentUse| match &agent.certificate {
-        Some(one) => chosen.contains_key(&one.serial) && !usage.is_revoked(&one.serial),
+        Some(one) => chosen.contains_key(&one.serial) && !revoked.covers(certificate_id(one)),
         // One that we cannot ask may well vote.
         None => {
             let own = format!("agent {}", agent.name);
@@ -192,8 +266,9 @@ pub(super) fn check_quorum(
         }
     };
     let counts = |agent: &&AgentUse| {
-        let serial = agent.certificate.as_ref().map(|one| &one.serial);
-        serial.is_some_and(|serial| !chosen.contains_key(serial) && !usage.is_revoked(serial))
+        agent.certificate.as_ref().is_some_and(|one| {
+            !chosen.contains_key(&one.serial) && !revoked.covers(certificate_id(one))
+        })
     };
     let global: Vec<&AgentUse> = usage.agents.iter().filter(|agent| agent.voter).collect();
     let mut quorums = vec![("the cluster".to_owned(), global.len(), global)];

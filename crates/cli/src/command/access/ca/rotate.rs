@@ -238,7 +238,8 @@ async fn look(args: &Args, session: &Session, step: Step) -> Result<Vec<String>,
         usage.known.clients.clear();
     }
     // Somebody may have revoked them from another machine.
-    for one in store.current().iter().filter(|one| usage.is_revoked(&one.facts.serial)) {
+    let revoked = usage.revocation_list();
+    for one in store.current().iter().filter(|one| revoked.covers(one.facts.id())) {
         store.mark_revoked(&one.facts.serial)?;
     }
     let own = client.connection().security.material();

@@ -3,7 +3,7 @@
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 
 use super::rotate::Step;
-use super::usage::{AgentUse, Usage};
+use super::usage::{AgentUse, Usage, certificate_id};
 use crate::humanize;
 
 /// The two authorities of a rotation.
@@ -21,6 +21,7 @@ pub(super) fn obstacles(
     own: Option<&TlsMaterial>,
 ) -> Vec<String> {
     let [old, new] = [&authorities.old, &authorities.new].map(|one| one.fingerprint.to_string());
+    let revoked = usage.revocation_list();
     let of_agent = |agent: &AgentUse| {
         let is_old = agent.certificate.as_ref().is_some_and(|one| one.signer == old);
         let what = match step {
@@ -57,7 +58,7 @@ pub(super) fn obstacles(
         found.extend(usage.known.clients.iter().filter_map(|client| {
             let one = client.certificate.as_ref()?;
             let (holder, when) = (&one.holder, humanize::moment(client.connected_at_ms));
-            (one.signer == old && !usage.is_revoked(&one.serial)).then(|| {
+            (one.signer == old && !revoked.covers(certificate_id(one))).then(|| {
                 format!("{holder} last connected with an old certificate, at {when} (or add --lock-out-clients)")
             })
         }));

@@ -3,7 +3,11 @@
 use std::collections::BTreeMap;
 
 use futures_util::future::join_all;
+use holdfast_state::access::credentials::Revocation;
+use holdfast_state::access::revocation_list::{CertificateId, RevocationList};
+use holdfast_types::Timestamp;
 use holdfast_types::logic_version::MANAGED_CREDENTIALS;
+use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
@@ -28,6 +32,8 @@ pub(super) struct AgentUse {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Usage {
     pub(super) agents: Vec<AgentUse>,
+    /// The cluster version in force.
+    pub(super) logic_version: u32,
     /// Revocations and tokens of the member that knows most, and the last connection of each client.
     pub(super) known: pb::GetCredentialsResponse,
 }
@@ -60,12 +66,16 @@ impl Usage {
                 ..AgentUse::default()
             }
         });
-        Ok(Self { agents: survey.members.iter().map(agent).chain(unasked).collect(), known })
+        Ok(Self {
+            agents: survey.members.iter().map(agent).chain(unasked).collect(),
+            logic_version: survey.cluster.logic_version,
+            known,
+        })
     }
 
-    /// Whether the certificate with this serial is revoked.
-    pub(super) fn is_revoked(&self, serial: &str) -> bool {
-        self.known.revoked.iter().any(|one| one.serial == serial)
+    /// The rules of all revocations.
+    pub(super) fn revocation_list(&self) -> RevocationList {
+        revocation_list(&self.known.revoked)
     }
 
     /// The certificates that agents show, and with which clients last connected.
@@ -73,6 +83,21 @@ impl Usage {
         let clients = self.known.clients.iter().filter_map(|client| client.certificate.as_ref());
         self.agents.iter().filter_map(|agent| agent.certificate.as_ref()).chain(clients)
     }
+}
+
+/// The fields of a certificate that a revocation can match.
+pub(crate) fn certificate_id(info: &pb::CertificateInfo) -> CertificateId<'_> {
+    CertificateId {
+        serial: &info.serial,
+        key: &info.key,
+        holder: &info.holder,
+        issued_at: Timestamp(info.issued_at_ms),
+    }
+}
+
+fn revocation_list(revoked: &[pb::Revocation]) -> RevocationList {
+    let decoded = revoked.iter().filter_map(|one| Revocation::from_proto(one.clone()).ok());
+    decoded.flat_map(|one| one.rules()).collect()
 }
 
 fn node(member: &Member) -> Option<&pb::Node> {
