@@ -72,6 +72,11 @@ const ROWS: &[(&str, &[Value])] = &[
         &[("providers/src/status.rs", "MOST_NAMES", "")],
     ),
     ("lag before `DnsProviderLags`", &[("providers/src/status.rs", "ALERT_AFTER", "")]),
+    ("certificates tracked for expiry", &[("state/src/access/inventory.rs", "MOST", "")]),
+    (
+        "tracked certificates of one holder",
+        &[("state/src/access/inventory.rs", "MOST_OF_HOLDER", "")],
+    ),
     ("certificates per revocation", &[(CREDENTIALS, "MOST_AT_ONCE", "")]),
     ("open join tokens", &[(CREDENTIALS, "MOST_TOKENS", "")]),
     ("hosts that join with one reusable token", &[(CREDENTIALS, "MOST_USES", "")]),

@@ -1,5 +1,6 @@
 //! Certificates that are renewed, rotated, revoked and given out for a token, while the cluster serves.
 
+mod expiry;
 mod guides;
 mod joins;
 mod revocations;

@@ -56,9 +56,10 @@ impl CertificateReloader {
         Arc::new(Self { config, clock, live, problem: Mutex::new(problem) })
     }
 
-    /// Begins to follow the files, and the revocations of a group.
+    /// Begins to follow the files and a group's revocations, and to report the certificates in use.
     pub(crate) fn begin(self: Arc<Self>, tasks: &Tasks, group: &Group) {
         revocations::begin(tasks, group, self.clone());
+        super::inventory::begin(tasks, group, self.server());
         let token = tasks.cancel_token();
         tasks.supervise("certificate", move || self.clone().follow(token.clone()));
     }

@@ -3,6 +3,7 @@
 pub(crate) mod certificate;
 pub(crate) mod certificate_reload;
 pub(crate) mod certificate_renewal;
+mod inventory;
 pub(crate) mod keyring;
 mod revocations;
 pub(crate) mod secrets;

@@ -24,7 +24,7 @@ static RUNBOOKS: &[(&str, &str)] = embed! {
     "receiver-fails" "redundancy-lost" "region-down" "region-evacuated" "rehearsal-failed"
     "run-stopped" "sealing-keys-fail" "service-degraded" "service-down" "service-undecided"
     "silence-ends" "zone-not-copied" "approval-pending" "config-drift" "emergency-change"
-    "region-quorum-lost" "dns-provider-lags" "override-unmet"
+    "region-quorum-lost" "dns-provider-lags" "override-unmet" "credential-expires"
 };
 
 /// Answers with a runbook as plain text.

@@ -38,6 +38,7 @@ impl CredentialService for Handler {
             clients: self.0.tls.as_ref().map(ServerTls::clients).unwrap_or_default(),
             index,
             reusable: known.reusable.as_ref().map(ReusableToken::to_proto),
+            certificates: known.certificates.values().map(|one| one.to_proto()).collect(),
         };
         Ok(at(index, page))
     }

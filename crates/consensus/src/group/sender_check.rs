@@ -16,6 +16,7 @@
 //! leader's.
 
 use holdfast_ops::alert::OutboxChange;
+use holdfast_state::access::credentials::CredentialChange;
 use holdfast_state::access::sealing::SealingChange;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::AgentId;
@@ -144,6 +145,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                         ..
                     }
                     | Command::ReportConditions { .. }
+                    | Command::ChangeCredentials(CredentialChange::Observe { .. })
                     | Command::RecordAddresses { .. }
                     | Command::DeclareRoles { .. }
                     | Command::DeclareDnsAddresses { .. }

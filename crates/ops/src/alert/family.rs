@@ -11,6 +11,8 @@ pub(super) enum Scope {
     Group,
     /// A drifted resource, or a change that needs a second person.
     Change,
+    /// A client certificate, an API token or a CA.
+    Credential,
     /// A journey.
     Journey,
     /// A recovery plan.
@@ -60,6 +62,8 @@ pub enum AlertFamily {
     ClockOff,
     /// A resource of a set was changed by anything but its owner's apply.
     ConfigDrift,
+    /// A client certificate, an API token or a CA expires soon.
+    CredentialExpires,
     /// The disk of an agent is nearly full.
     DiskFull,
     /// The disk of an agent takes no data.
@@ -138,7 +142,7 @@ pub enum AlertFamily {
 
 impl AlertFamily {
     /// All families.
-    pub const ALL: [Self; 52] = [
+    pub const ALL: [Self; 53] = [
         Self::AllDown,
         Self::AlertsDropped,
         Self::ApprovalPending,
@@ -154,6 +158,7 @@ impl AlertFamily {
         Self::CheckUnjudged,
         Self::ClockOff,
         Self::ConfigDrift,
+        Self::CredentialExpires,
         Self::DiskFull,
         Self::DiskHangs,
         Self::DnsProviderLags,
@@ -249,6 +254,7 @@ impl AlertFamily {
             Self::CheckUnjudged => "CheckUnjudged",
             Self::ClockOff => "ClockOff",
             Self::ConfigDrift => "ConfigDrift",
+            Self::CredentialExpires => "CredentialExpires",
             Self::DiskFull => "DiskFull",
             Self::DiskHangs => "DiskHangs",
             Self::DnsProviderLags => "DnsProviderLags",
@@ -305,6 +311,7 @@ impl AlertFamily {
             Self::CheckUnjudged => "docs/runbooks/service-undecided.md",
             Self::ClockOff => "docs/runbooks/clock-off.md",
             Self::ConfigDrift => "docs/runbooks/config-drift.md",
+            Self::CredentialExpires => "docs/runbooks/credential-expires.md",
             Self::DiskFull => "docs/runbooks/disk-full.md",
             Self::DiskHangs => "docs/runbooks/disk-hangs.md",
             Self::DnsProviderLags => "docs/runbooks/dns-provider-lags.md",
@@ -377,6 +384,7 @@ impl AlertFamily {
             | Self::ConfigDrift
             | Self::EmergencyChange
             | Self::EmergencyReviewOverdue => Scope::Change,
+            Self::CredentialExpires => Scope::Credential,
             Self::PlanNotReady => Scope::Plan,
             Self::RegionDown | Self::RegionEvacuated => Scope::Region,
             Self::SilenceEnds => Scope::Alert,
@@ -461,6 +469,7 @@ impl AlertFamily {
             | Self::AutomationPaused
             | Self::BackupFails
             | Self::ConfigDrift
+            | Self::CredentialExpires
             | Self::BudgetBurnsSlowly
             | Self::CertificateEnds
             | Self::ClockOff

@@ -147,6 +147,8 @@ pub struct AlertKey(Arc<str>);
 impl AlertKey {
     /// What all alerts of drift and of approvals are [about](Self::about).
     pub const CHANGES: &str = "changes";
+    /// What all alerts of expiring credentials are [about](Self::about).
+    pub const CREDENTIALS: &str = "credentials";
     /// Longest key, in bytes.
     const LONGEST: usize = 2048;
 
@@ -224,6 +226,7 @@ impl AlertKey {
             Some(Scope::Zone) => format!("zone/{subject}"),
             Some(Scope::Alert) => format!("alert/{subject}"),
             Some(Scope::Change) => Self::CHANGES.into(),
+            Some(Scope::Credential) => Self::CREDENTIALS.into(),
             Some(Scope::Group) | None => String::new(),
         }
     }

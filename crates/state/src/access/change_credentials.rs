@@ -22,6 +22,7 @@ use crate::access::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, ReusableToken, Revocation,
     canonical_serial,
 };
+use crate::access::expiry;
 use crate::cluster::membership::MembershipChange;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
@@ -66,6 +67,14 @@ impl State {
             CredentialChange::RevokeApiToken { id, reason } => {
                 self.revoke_api_token(work, *id, reason)
             }
+            CredentialChange::Observe { certificates, untrusted } => {
+                if certificates.len().max(untrusted.len()) > Credentials::MOST_AT_ONCE {
+                    return Err(invalid("certificates", "report at most 100 at once"));
+                }
+                let at = self.data.at;
+                self.credentials().observe(certificates, untrusted, at);
+                Ok(Reply::Done)
+            }
         }?;
         self.find_credential_due();
         Ok(reply)
@@ -79,6 +88,7 @@ impl State {
         }
         let credentials = self.credentials();
         credentials.revoked.retain(|_, revoked| at < revoked.forgotten_at());
+        credentials.certificates.retain(|_, known| at < known.forgotten_at());
         credentials.tokens.retain(|_, token| {
             if token.expires_at <= at {
                 work.emit_as_group(None, told(token, JoinStep::Ended, "expired".into()));
@@ -94,13 +104,17 @@ impl State {
         Arc::make_mut(self.data.unindexed().credentials)
     }
 
-    fn find_credential_due(&mut self) {
+    /// Schedules the next expiry, and has the alerts of credentials evaluated.
+    pub(crate) fn find_credential_due(&mut self) {
+        self.unchecked.credentials = true;
+        let alerts = expiry::next_change(&self.data);
         let credentials = self.credentials();
         let tokens = credentials.tokens.values().map(|token| token.expires_at);
         let tokens = tokens.chain(credentials.reusable.as_ref().map(|token| token.expires_at));
         let tokens = tokens.chain(credentials.api_tokens.values().map(|it| it.token.expires_at));
-        credentials.due =
-            credentials.revoked.values().map(Revocation::forgotten_at).chain(tokens).min();
+        let known = credentials.certificates.values().map(|one| one.forgotten_at());
+        let revoked = credentials.revoked.values().map(Revocation::forgotten_at);
+        credentials.due = revoked.chain(tokens).chain(known).chain(alerts).min();
     }
 
     fn revoke(
@@ -128,6 +142,7 @@ impl State {
         for one in certificates {
             self.store_revocation(work, one.clone());
         }
+        self.credentials().forget_revoked();
         let revision = self.data.credentials.revision;
         Ok(Reply::Stored { revision, changed: revision == work.index })
     }

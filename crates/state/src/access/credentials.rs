@@ -11,6 +11,7 @@
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
@@ -21,6 +22,7 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::access::api_tokens::{NewApiToken, StoredApiToken};
+use crate::access::inventory::KnownCertificate;
 use crate::access::revocation_list::RevocationList;
 use crate::cluster::membership::Member;
 
@@ -33,12 +35,14 @@ pub struct Credentials {
     pub revision: u64,
     /// Open tokens by the name of their agent.
     pub tokens: BTreeMap<String, JoinToken>,
-    /// No entry ends before this time; `None` without entries.
+    /// No entry ends and no expiry alert changes before this time; `None` without entries.
     pub due: Option<Timestamp>,
     /// The token of `holdfast join`, if one is open.
     pub reusable: Option<ReusableToken>,
     /// API tokens by id.
     pub api_tokens: BTreeMap<u64, StoredApiToken>,
+    /// The certificates in use, by serial.
+    pub certificates: BTreeMap<String, Arc<KnownCertificate>>,
 }
 
 impl Credentials {
@@ -46,7 +50,7 @@ impl Credentials {
     pub const FROM: u32 = MANAGED_CREDENTIALS;
     /// Most revoked certificates.
     pub const MOST_REVOKED: usize = 4096;
-    /// Most certificates in one revocation.
+    /// Most certificates in one revocation or report.
     pub const MOST_AT_ONCE: usize = 100;
     /// Most open tokens.
     pub const MOST_TOKENS: usize = 32;
@@ -253,6 +257,13 @@ pub enum CredentialChange {
         /// Reason for the audit log.
         reason: String,
     },
+    /// Records certificates that an agent has seen in use.
+    Observe {
+        /// The certificates.
+        certificates: Vec<KnownCertificate>,
+        /// Fingerprints of CAs that are no longer trusted, whose certificates are forgotten.
+        untrusted: Vec<String>,
+    },
 }
 
 impl CredentialChange {
@@ -266,6 +277,7 @@ impl CredentialChange {
             Self::Finish { .. } => "finish_join",
             Self::CreateApiToken(_) => "create_api_token",
             Self::RevokeApiToken { .. } => "revoke_api_token",
+            Self::Observe { .. } => "observe_certificates",
         }
     }
 }

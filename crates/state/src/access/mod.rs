@@ -10,6 +10,8 @@ mod change_credentials;
 mod change_sealing;
 pub mod credentials;
 pub mod elevation;
+pub mod expiry;
+pub mod inventory;
 mod lockdown;
 mod privileged_declarations;
 mod quotas;

@@ -19,6 +19,7 @@ use holdfast_types::spec::AddressFamily;
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
 use super::summary::{OverrideState, OverrideSummary, RecordReader, why_blocked};
+use crate::access::expiry;
 use crate::view::View;
 
 /// Most unmet overrides that an alert names.
@@ -150,6 +151,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::AlertsDropped) => "too many alerts or pending notifications".into(),
         Some(F::ApprovalPending) => about_request(view, key, "needs an approval"),
         Some(F::ConfigDrift) => who_drifted(view, key, subject),
+        Some(F::CredentialExpires) => expiry::summary(subject, label_of(view, key, "expires")),
         Some(F::EmergencyChange) => about_request(view, key, "made an emergency change"),
         Some(F::EmergencyReviewOverdue) => about_request(view, key, "is overdue for a review"),
         Some(F::AuditAltered) => format!("the audit store of agent {subject} was altered on disk"),
@@ -441,6 +443,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             format!("holdfast approval show {subject}")
         }
         (Some(F::ConfigDrift), _) => "holdfast drift list".into(),
+        (Some(F::CredentialExpires), _) => expiry::remedy(subject),
         (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
         (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {

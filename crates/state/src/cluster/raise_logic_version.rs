@@ -7,8 +7,8 @@
 use alloc::collections::BTreeSet;
 
 use holdfast_types::logic_version::{
-    ALERTING, CNAME_FLATTENING, DURABLE_WRITERS, EARLY_WARNINGS, ENDPOINT_EXCLUSIONS,
-    OVERRIDE_RECORDS, RBAC, RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
+    ALERTING, CNAME_FLATTENING, CREDENTIAL_INVENTORY, DURABLE_WRITERS, EARLY_WARNINGS,
+    ENDPOINT_EXCLUSIONS, OVERRIDE_RECORDS, RBAC, RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
 };
 use holdfast_types::name::DnsName;
 use holdfast_types::stored;
@@ -51,6 +51,9 @@ impl State {
         }
         if comes(OVERRIDE_RECORDS) {
             self.migrate_evacuations();
+        }
+        if comes(CREDENTIAL_INVENTORY) {
+            self.find_credential_due();
         }
         if comes(RECOVERY_SERIAL_SKIP) && self.data.generation > 0 {
             // By older rules, a recovery skips no serials.

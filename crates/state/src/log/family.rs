@@ -1,5 +1,6 @@
 //! Families of commands: people declare and order, agents report, and the group keeps itself going.
 
+use crate::access::credentials::CredentialChange;
 use crate::access::sealing::SealingChange;
 use crate::log::command::Command;
 use crate::regions::registry::{RegionChange, ZoneMove};
@@ -31,7 +32,8 @@ impl Command {
     #[expect(clippy::too_many_lines, reason = "one alternative each")]
     pub fn family(&self) -> CommandFamily {
         match self {
-            Self::ChangeSealing(SealingChange::Hold { .. }) => CommandFamily::Observe,
+            Self::ChangeSealing(SealingChange::Hold { .. })
+            | Self::ChangeCredentials(CredentialChange::Observe { .. }) => CommandFamily::Observe,
             Self::ChangeSealing(_) | Self::ChangeAccess(_) | Self::Inherit(_) => {
                 CommandFamily::Group
             }

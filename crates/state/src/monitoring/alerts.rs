@@ -63,6 +63,8 @@ pub(crate) struct Unchecked {
     pub(crate) silences: bool,
     /// Drift or an approval request came, changed or went.
     pub(crate) changes: bool,
+    /// A credential changed, or came closer to its expiry.
+    pub(crate) credentials: bool,
     /// Objectives whose declaration came, changed or went.
     pub(crate) objectives: BTreeSet<ResourceName>,
     /// An exclusion or a maintenance window came, changed, turned or went.
@@ -120,6 +122,10 @@ impl Monitor<'_> {
         if core::mem::take(&mut self.data_mut().unchecked.changes) {
             let holding = of_changes(&self.data);
             self.compare(work, AlertKey::CHANGES, holding);
+        }
+        if core::mem::take(&mut self.data_mut().unchecked.credentials) {
+            let holding = crate::access::expiry::conditions(&self.data);
+            self.compare(work, AlertKey::CREDENTIALS, holding);
         }
         self.confirm_failures();
         let holding = of_group(&self.data);
@@ -326,6 +332,7 @@ impl State {
         self.unchecked.zones.extend(self.data.zones.keys().cloned());
         self.unchecked.silences = true;
         self.unchecked.changes = true;
+        self.unchecked.credentials = true;
         self.uncheck_regions();
     }
 

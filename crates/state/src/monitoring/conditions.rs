@@ -119,6 +119,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
     all.extend(crate::recovery::check_readiness::conditions(data));
     all.extend(from_outside(data));
     all.extend(super::change_alerts::of_changes(data));
+    all.extend(crate::access::expiry::conditions(data));
     all.extend(data.alerts.keys().filter_map(|key| of_hidden(data, &rules.silences, key)));
     all
 }

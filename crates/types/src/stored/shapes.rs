@@ -254,8 +254,8 @@ const SHAPES: &[Shape] = shapes! {
     Copied { index at serial from mname zone }
     CredentialChange [ Revoke { certificates if_revision } Invite Cancel { name } Claim { digest claim } Finish { digest problem }
         OpenReusable @18 { digest voter uses lasting } Enroll @18 { token claim invitation }
-        CreateApiToken @18 RevokeApiToken @18 { id reason } ]
-    Credentials { revoked revision tokens due reusable @18 api_tokens @18 }
+        CreateApiToken @18 RevokeApiToken @18 { id reason } Observe @19 { certificates untrusted } ]
+    Credentials { revoked revision tokens due reusable @18 api_tokens @18 certificates @19 }
     DatabaseCheck { engine port user password database tls max_lag }
     DatabaseEngine [ Postgres Mysql Redis ]
     Declaration [ Zone Service Resource ]
@@ -424,6 +424,7 @@ const SHAPES: &[Shape] = shapes! {
     Journey { services at_least percent weights alerts }
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
+    KnownCertificate { serial key holder issued_at expires_at root ca ca_expires_at first_used last_used }
     LastMove { cause from by has_ended }
     LastNotice { at firing acknowledged reached }
     LeasedRegistration { service lease ttl endpoints replace if_revision }

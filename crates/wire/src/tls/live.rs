@@ -25,7 +25,8 @@ use tokio_rustls::LazyConfigAcceptor;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::material::HANDSHAKE_TIMEOUT;
-use super::trust::{Secured, Seen, Trust, Unrevoked};
+use super::seen::{Seen, Sighting};
+use super::trust::{Secured, Trust, Unrevoked};
 use super::{CertificateFacts, JoinDesk, TlsMaterial, join};
 use crate::pb::v1::SeenClient;
 
@@ -204,6 +205,22 @@ impl ServerTls {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };
         let material = trust.borrow().material.clone();
         seen.clients(material.authorities())
+    }
+
+    /// This server's certificate, and those that users and workloads have presented to it.
+    pub fn sightings(&self) -> Vec<Sighting> {
+        let Source::Live(trust, seen) = &self.source else { return Vec::new() };
+        let own = CertificateFacts::all_in(&trust.borrow().material.cert_pem, "the certificate");
+        let own = own.map(|chain| Sighting { chain: chain.into(), used: Instant::now() });
+        own.into_iter().chain(seen.sightings()).collect()
+    }
+
+    /// Notes which of this server's CAs a client trusts, by their fingerprints.
+    pub fn note_trust(&self, serial: &str, fingerprints: &[String]) {
+        let Source::Live(trust, seen) = &self.source else { return };
+        let material = trust.borrow().material.clone();
+        let own = material.authorities().iter().map(|ca| ca.fingerprint.to_string());
+        seen.note_trust(serial, own.filter(|ca| fingerprints.contains(ca)).collect());
     }
 
     /// Whether this certificate is revoked by its serial, its key or its holder.

@@ -13,7 +13,6 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use holdfast_state::ActorKind;
 use holdfast_state::access::revocation_list::RevocationList;
 use holdfast_types::Timestamp;
 use rustls::client::WebPkiServerVerifier;
@@ -25,12 +24,12 @@ use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
+use super::seen::{LONGEST_CHAIN, Seen};
 use super::{CertificateFacts, TlsMaterial};
-use crate::pb::v1 as pb;
 
 /// Time in which a connection that is no longer trusted can still hear why.
 const LAST_WORDS: Duration = Duration::from_secs(1);
-/// Most clients whose last connection is remembered, and most servers; the oldest client goes first.
+/// Most servers whose certificates are remembered.
 const MOST_SEEN: usize = 1024;
 
 /// Whom an agent trusts.
@@ -38,34 +37,6 @@ const MOST_SEEN: usize = 1024;
 pub(super) struct Trust {
     pub(super) material: TlsMaterial,
     pub(super) revoked: Arc<RevocationList>,
-}
-
-/// The last connection of each user and workload.
-#[derive(Debug, Default)]
-pub(super) struct Seen(Mutex<BTreeMap<String, (Timestamp, CertificateFacts)>>);
-
-impl Seen {
-    fn note(&self, facts: &CertificateFacts, at: UnixTime) {
-        if facts.identity.as_ref().is_none_or(|identity| identity.kind == ActorKind::Agent) {
-            return;
-        }
-        let mut seen = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        seen.insert(facts.holder.clone(), (Timestamp(at.as_secs() * 1000), facts.clone()));
-        if seen.len() > MOST_SEEN {
-            let oldest = seen.iter().min_by_key(|(_, (at, _))| *at).map(|(name, _)| name.clone());
-            seen.remove(&oldest.unwrap_or_default());
-        }
-    }
-
-    /// The clients, each with the one of these authorities that signed its certificate.
-    pub(super) fn clients(&self, authorities: &[CertificateFacts]) -> Vec<pb::SeenClient> {
-        let seen = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        let client = |(at, facts): (Timestamp, CertificateFacts)| {
-            let signer = authorities.iter().find(|authority| facts.is_signed_by(authority));
-            pb::SeenClient { certificate: Some(facts.info(signer)), connected_at_ms: at.0 }
-        };
-        seen.into_values().map(client).collect()
-    }
 }
 
 /// A connection after its handshake, which fails once its certificate is no longer trusted.
@@ -99,10 +70,15 @@ impl<IO> Secured<IO> {
             return Self { stream, trusted: None };
         };
         let at = UnixTime::now();
-        if !trust.borrow().revoked.covers(facts.id()) {
-            seen.note(&facts, at);
-        }
+        let intermediates = chain[1..].iter().filter_map(|der| CertificateFacts::of(der));
+        let presented = std::iter::once(facts.clone()).chain(intermediates).take(LONGEST_CHAIN);
+        let is_revoked = trust.borrow().revoked.covers(facts.id());
+        let token = match is_revoked {
+            true => None,
+            false => seen.note(presented.collect(), Timestamp(at.as_secs() * 1000)),
+        };
         let trusted = async move {
+            let _token = token;
             let has_ended = |now: &Trust| {
                 now.revoked.covers(facts.id())
                     || now.material.authorities() != shaken.authorities()

@@ -10,7 +10,7 @@ use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 
 use super::{is_refused, with_pki};
 
-fn await_refusal_of_ada(cluster: &Cluster, place: usize) -> Result<()> {
+pub(super) fn await_refusal_of_ada(cluster: &Cluster, place: usize) -> Result<()> {
     poll::until("that ada is refused", LIMIT, || {
         let endpoint = cluster.endpoint(place, "ada")?;
         let said = cluster.client.run(async || {

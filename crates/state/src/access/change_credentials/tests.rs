@@ -1,5 +1,7 @@
 //! Revocations and tokens in virtual time.
 
+mod inventory;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
 

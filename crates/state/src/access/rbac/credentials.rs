@@ -20,7 +20,7 @@ impl Ask {
         match change {
             // The join token is the permission.
             C::Claim { .. } | C::Enroll { .. } => None,
-            C::Revoke { .. } => administer("certificates"),
+            C::Revoke { .. } | C::Observe { .. } => administer("certificates"),
             C::CreateApiToken(new) if !new.workload.is_empty() => Some(ApiToken::to_manage()),
             // Everyone manages their own tokens.
             C::CreateApiToken(_) | C::RevokeApiToken { .. } => None,

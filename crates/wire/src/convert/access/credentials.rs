@@ -1,9 +1,12 @@
 //! Revoked certificates and join tokens.
 
+use std::sync::Arc;
+
 use holdfast_state::access::api_tokens::{NewApiToken, StoredApiToken};
 use holdfast_state::access::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, ReusableToken, Revocation,
 };
+use holdfast_state::access::inventory::KnownCertificate;
 use holdfast_state::cluster::membership::Member;
 use holdfast_types::{AgentId, Timestamp};
 
@@ -24,6 +27,19 @@ message!(Revocation => pb::Revocation {
     reason,
     key,
     issued_before as issued_before_ms: Option<Millis>,
+});
+
+message!(KnownCertificate => pb::KnownCertificate {
+    serial,
+    key,
+    holder,
+    issued_at as issued_at_ms: Millis,
+    expires_at as expires_at_ms: Millis,
+    root,
+    ca,
+    ca_expires_at as ca_expires_at_ms: Millis,
+    first_used as first_used_ms: Millis,
+    last_used as last_used_ms: Millis,
 });
 
 impl Convert for Invitation {
@@ -81,6 +97,7 @@ impl Convert for Credentials {
             due_ms: self.due.map(|due| due.0),
             reusable: self.reusable.as_ref().map(Convert::to_proto),
             api_tokens: self.api_tokens.values().map(Convert::to_proto).collect(),
+            certificates: self.certificates.values().map(|one| one.to_proto()).collect(),
         }
     }
 
@@ -88,6 +105,7 @@ impl Convert for Credentials {
         let revoked: Vec<Revocation> = from_list("revoked", proto.revoked)?;
         let tokens: Vec<JoinToken> = from_list("tokens", proto.tokens)?;
         let api_tokens: Vec<StoredApiToken> = from_list("api_tokens", proto.api_tokens)?;
+        let known: Vec<KnownCertificate> = from_list("certificates", proto.certificates)?;
         let named = |token: JoinToken| (token.invitation.member.name.clone(), token);
         Ok(Self {
             revoked: revoked.into_iter().map(|one| (one.id().to_owned(), one)).collect(),
@@ -96,6 +114,10 @@ impl Convert for Credentials {
             due: proto.due_ms.map(Timestamp),
             reusable: proto.reusable.map(ReusableToken::from_proto).transpose()?,
             api_tokens: api_tokens.into_iter().map(|one| (one.token.id, one)).collect(),
+            certificates: known
+                .into_iter()
+                .map(|one| (one.serial.clone(), Arc::new(one)))
+                .collect(),
         })
     }
 }
@@ -114,6 +136,12 @@ impl Convert for CredentialChange {
                 Change::Revoke(internal::RevokeCertificates {
                     certificates: list(certificates),
                     if_revision: *if_revision,
+                })
+            }
+            Self::Observe { certificates, untrusted } => {
+                Change::Observe(internal::ObserveCertificates {
+                    certificates: list(certificates),
+                    untrusted: untrusted.clone(),
                 })
             }
             Self::Invite(invitation) => Change::Invite(invitation.to_proto()),
@@ -152,6 +180,10 @@ impl Convert for CredentialChange {
             Change::Revoke(revoke) => Self::Revoke {
                 certificates: from_list("certificates", revoke.certificates)?,
                 if_revision: revoke.if_revision,
+            },
+            Change::Observe(report) => Self::Observe {
+                certificates: from_list("certificates", report.certificates)?,
+                untrusted: report.untrusted,
             },
             Change::Invite(invitation) => Self::Invite(Invitation::from_proto(invitation)?),
             Change::CreateApiToken(new) => Self::CreateApiToken(NewApiToken::from_proto(new)?),

@@ -7,6 +7,7 @@ use holdfast_state::access::api_tokens::{
 use holdfast_state::access::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, ReusableToken, Revocation,
 };
+use holdfast_state::access::inventory::KnownCertificate;
 use holdfast_state::cluster::membership::Member;
 
 use super::*;
@@ -21,6 +22,18 @@ prop_compose! {
         (until, issued_before) in (stamp(), of(stamp())),
     ) -> Revocation {
         Revocation { serial, holder, until, reason, key, issued_before }
+    }
+}
+
+prop_compose! {
+    fn known_certificate()(
+        (serial, key, holder, root, ca) in (text(), text(), text(), text(), text()),
+        (issued_at, expires_at, ca_expires_at) in (stamp(), stamp(), stamp()),
+        (first_used, last_used) in (stamp(), stamp()),
+    ) -> KnownCertificate {
+        KnownCertificate {
+            serial, key, holder, issued_at, expires_at, root, ca, ca_expires_at, first_used, last_used,
+        }
     }
 }
 
@@ -78,6 +91,9 @@ pub(super) fn credential_command() -> impl Strategy<Value = Command> {
         (vec(revocation(), 0..3), any::<Option<u64>>()).prop_map(|(certificates, if_revision)| {
             CredentialChange::Revoke { certificates, if_revision }
         }),
+        (vec(known_certificate(), 0..3), vec(text(), 0..2)).prop_map(
+            |(certificates, untrusted)| { CredentialChange::Observe { certificates, untrusted } }
+        ),
         invitation().prop_map(CredentialChange::Invite),
         new_api_token().prop_map(CredentialChange::CreateApiToken),
         (any::<u64>(), text())
@@ -114,14 +130,26 @@ pub(super) fn credential_event() -> impl Strategy<Value = Event> {
 
 pub(crate) fn kept_credentials() -> impl Strategy<Value = Credentials> {
     let parts = (revocation(), invitation(), any::<u64>(), stamp(), of(digest()), of(reusable()));
-    (parts, of(api_token()), digest()).prop_map(|(parts, token, digest)| {
-        let (revoked, invitation, revision, expires_at, claim, reusable) = parts;
-        let stored = token.map(|token| (token.id, StoredApiToken { token, digest }));
-        let api_tokens = stored.into_iter().collect();
-        let name = invitation.member.name.clone();
-        let token = JoinToken { id: AgentId(revision), invitation, expires_at, claim };
-        let (revoked, tokens) =
-            ([(revoked.id().to_owned(), revoked)].into(), [(name, token)].into());
-        Credentials { revoked, revision, tokens, due: Some(expires_at), reusable, api_tokens }
-    })
+    (parts, of(api_token()), digest(), of(known_certificate().boxed())).prop_map(
+        |(parts, token, digest, known)| {
+            let certificates =
+                known.map(|one| (one.serial.clone(), one.into())).into_iter().collect();
+            let (revoked, invitation, revision, expires_at, claim, reusable) = parts;
+            let stored = token.map(|token| (token.id, StoredApiToken { token, digest }));
+            let api_tokens = stored.into_iter().collect();
+            let name = invitation.member.name.clone();
+            let token = JoinToken { id: AgentId(revision), invitation, expires_at, claim };
+            let (revoked, tokens) =
+                ([(revoked.id().to_owned(), revoked)].into(), [(name, token)].into());
+            Credentials {
+                revoked,
+                revision,
+                tokens,
+                due: Some(expires_at),
+                reusable,
+                api_tokens,
+                certificates,
+            }
+        },
+    )
 }

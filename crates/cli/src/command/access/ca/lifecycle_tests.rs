@@ -167,7 +167,7 @@ fn no_step_is_safe_that_would_lock_somebody_out() {
     }
     let mut usage = Usage { agents: vec![agent("a1", new, &[old, new])], ..Usage::default() };
     let certificate = agent("ada", old, &[]).certificate;
-    usage.known.clients.push(pb::SeenClient { certificate, connected_at_ms: 0 });
+    usage.known.clients.push(pb::SeenClient { certificate, ..Default::default() });
     assert_eq!(obstacles(Step::Drop, &both, &usage, None).len(), 1);
 }
 

@@ -214,7 +214,7 @@ fn choose(args: &Args, usage: &Usage, authorities: &[CertificateFacts]) -> Resul
         serials.push(one.facts.serial.clone());
         filed.push(one.facts);
     }
-    let shown = usage.certificates().cloned();
+    let shown = usage.certificates().cloned().chain(usage.recorded());
     let known: Vec<pb::CertificateInfo> =
         filed.iter().map(|one| one.info(None)).chain(shown).collect();
     let mut holders = BTreeSet::new();

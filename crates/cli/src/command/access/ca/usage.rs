@@ -1,6 +1,7 @@
 //! Which certificates are in use, in the words of all members.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use holdfast_state::access::credentials::Revocation;
@@ -56,7 +57,11 @@ impl Usage {
         }
         let answers: Vec<pb::GetCredentialsResponse> = answers.into_iter().flatten().collect();
         let mut known = answers.iter().max_by_key(|one| one.index).cloned().unwrap_or_default();
-        known.clients = latest(answers.into_iter().flat_map(|one| one.clients).collect());
+        let seen: Vec<pb::SeenClient> = answers.into_iter().flat_map(|one| one.clients).collect();
+        let certificates = seen.iter().filter_map(|client| client.certificate.as_ref());
+        let holders: BTreeSet<String> = certificates.map(|one| one.holder.clone()).collect();
+        let absent = known.certificates.iter().filter(|one| !holders.contains(&one.holder));
+        known.clients = latest(seen.into_iter().chain(absent.filter_map(recorded_client)));
         let unasked = survey.cluster.members.iter().skip(survey.members.len()).map(|member| {
             let silence = "was not queried, because there are too many members".to_owned();
             AgentUse {
@@ -76,6 +81,11 @@ impl Usage {
     /// The rules of all revocations.
     pub(super) fn revocation_list(&self) -> RevocationList {
         revocation_list(&self.known.revoked)
+    }
+
+    /// Every certificate that the cluster has recorded, including replaced ones.
+    pub(super) fn recorded(&self) -> impl Iterator<Item = pb::CertificateInfo> {
+        self.known.certificates.iter().map(info)
     }
 
     /// The certificates that agents show, and with which clients last connected.
@@ -124,12 +134,45 @@ fn agent(member: &Member) -> AgentUse {
     }
 }
 
-/// The last connection of each holder, whichever agent it was made to.
-fn latest(mut clients: Vec<pb::SeenClient>) -> Vec<pb::SeenClient> {
+fn info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
+    pb::CertificateInfo {
+        serial: known.serial.clone(),
+        fingerprint: String::new(),
+        holder: known.holder.clone(),
+        expires_at_ms: known.expires_at_ms,
+        signer: known.root.clone(),
+        key: known.key.clone(),
+        issued_at_ms: known.issued_at_ms,
+    }
+}
+
+/// The inventory's entry for a client, which outlasts the restart of the agent that saw it.
+fn recorded_client(known: &pb::KnownCertificate) -> Option<pb::SeenClient> {
+    (!known.holder.starts_with("agent ")).then(|| pb::SeenClient {
+        certificate: Some(info(known)),
+        connected_at_ms: known.first_used_ms,
+        ..Default::default()
+    })
+}
+
+/// Merges what the agents have seen: the last certificate of each holder, and all connected ones.
+fn latest(clients: impl Iterator<Item = pb::SeenClient>) -> Vec<pb::SeenClient> {
+    let mut by_serial = BTreeMap::<String, pb::SeenClient>::new();
+    for client in clients {
+        let Some(certificate) = client.certificate else { continue };
+        let merged = by_serial.entry(certificate.serial.clone()).or_default();
+        merged.certificate.get_or_insert(certificate);
+        merged.connected_at_ms = merged.connected_at_ms.max(client.connected_at_ms);
+        merged.connected |= client.connected;
+        merged.trusts.extend(client.trusts);
+    }
+    let mut clients: Vec<pb::SeenClient> = by_serial.into_values().collect();
     let ends = |client: &pb::SeenClient| client.certificate.as_ref().map(|one| one.expires_at_ms);
-    clients.sort_by_key(|client| (client.connected_at_ms, ends(client)));
-    let named = |client: pb::SeenClient| {
-        (client.certificate.as_ref().map(|one| one.holder.clone()), client)
-    };
-    clients.into_iter().map(named).collect::<BTreeMap<_, _>>().into_values().collect()
+    clients.sort_by_key(|client| Reverse((client.connected_at_ms, client.connected, ends(client))));
+    let holder =
+        |client: &pb::SeenClient| client.certificate.as_ref().map(|one| one.holder.clone());
+    let mut holders = BTreeSet::new();
+    clients.retain(|client| holders.insert(holder(client)) || client.connected);
+    clients.sort_by_cached_key(holder);
+    clients
 }

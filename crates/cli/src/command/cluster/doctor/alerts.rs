@@ -24,15 +24,20 @@ pub(super) fn judge(overview: &pb::GetStatusResponse) -> Option<Finding> {
     Some(Finding::bad("alerts", text, next))
 }
 
-/// Reports the critical alerts that fire, and whether an alert could reach a receiver.
-pub(super) async fn check(client: &Client, has_services: bool) -> Vec<Finding> {
-    let client = &client.apart();
+/// Returns the alerts that fire.
+pub(super) async fn list(client: &Client) -> Result<Vec<pb::Alert>, Failure> {
     let listed = client.call("list alerts", async |channel| {
         let consistency = pb::Consistency::Stale.into();
         let message = pb::ListAlertsRequest { consistency, ..Default::default() };
         alerts(channel).list_alerts(client.request(message)).await
     });
-    let firing = listed.await.map(|answer| critical(&answer.value.alerts));
+    Ok(listed.await?.value.alerts)
+}
+
+/// Reports the critical alerts that fire, and whether an alert could reach a receiver.
+pub(super) async fn check(client: &Client, has_services: bool) -> Vec<Finding> {
+    let client = &client.apart();
+    let firing = list(client).await.map(|alerts| critical(&alerts));
     vec![
         firing.unwrap_or_else(|failure| unread("alerts", &failure)),
         receivers(client, has_services)

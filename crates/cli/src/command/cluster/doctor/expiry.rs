@@ -1,8 +1,13 @@
-//! Certificates and authorities that end soon, and agents that differ in whom they trust.
+//! Certificates, API tokens and CAs that expire soon, and agents that differ in whom they trust.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Finding, Level};
+use holdfast_ops::alert::{AlertFamily, AlertKey, Severity};
+use holdfast_state::access::expiry::Credential;
+use holdfast_wire::pb::v1 as pb;
+
+use super::{Finding, Level, alerts, checks};
+use crate::client::Client;
 use crate::humanize;
 use crate::survey::Survey;
 
@@ -16,9 +21,52 @@ const STAGES: [(u64, Level, &str); 4] = [
     (30, Level::Warning, "within two weeks"),
 ];
 
+/// Checks the certificates that this command sees, and adds the cluster's alerts about all others.
+pub(super) async fn judge(client: &Client, survey: &Survey, now: u64) -> Vec<Finding> {
+    let mut findings = checks::certificates(survey, now);
+    findings.extend(authorities(survey, now));
+    let mut reported = Vec::new();
+    if let Some(own) = client.connection().security.material()
+        && let Some(finding) =
+            checks::certificate("your own certificate", Some(own.expires().0), now)
+    {
+        findings.push(finding);
+        reported.push(Credential::Certificate(&own.certificate().holder).alert_key());
+    }
+    let nodes =
+        survey.members.iter().filter_map(|member| member.answer.as_ref().ok()?.node.as_ref());
+    for ca in nodes.flat_map(|node| &node.authorities) {
+        if stage(ca.expires_at_ms.saturating_sub(now)).is_some() {
+            reported.push(Credential::Ca(&ca.holder).alert_key());
+        }
+    }
+    // The check of alerts reports why they cannot be read.
+    let firing = alerts::list(&client.apart()).await.unwrap_or_default();
+    findings.extend(firing.into_iter().filter_map(|alert| of_alert(alert, &reported)));
+    if findings.iter().any(|finding| finding.level > Level::Ok) {
+        findings.retain(|finding| finding.level > Level::Ok);
+    }
+    findings
+}
+
+fn of_alert(alert: pb::Alert, reported: &[AlertKey]) -> Option<Finding> {
+    let key: AlertKey = alert.key.parse().ok()?;
+    if key.family() != Some(AlertFamily::CredentialExpires) || reported.contains(&key) {
+        return None;
+    }
+    Some(match Severity::named(&alert.severity) >= Some(Severity::Error) {
+        true => Finding::bad(CHECK, alert.summary, alert.next_step),
+        false => Finding::warning(CHECK, alert.summary, alert.next_step),
+    })
+}
+
+fn stage(left: u64) -> Option<(u64, Level, &'static str)> {
+    STAGES.into_iter().find(|(days, ..)| left < days * DAY_MS)
+}
+
 /// Judges the time that something has left; `remedy` is the command that gives it more.
 pub(super) fn ending(whose: &str, left: u64, remedy: &str) -> Option<Finding> {
-    let (_, level, when) = STAGES.into_iter().find(|(days, ..)| left < days * DAY_MS)?;
+    let (_, level, when) = stage(left)?;
     let text = match left {
         0 => format!("{whose} has expired"),
         _ => format!("{whose} expires in {}", humanize::duration(left)),
@@ -27,7 +75,7 @@ pub(super) fn ending(whose: &str, left: u64, remedy: &str) -> Option<Finding> {
 }
 
 /// Do authorities end soon, and do all members trust the same?
-pub(super) fn authorities(survey: &Survey, now: u64) -> Vec<Finding> {
+fn authorities(survey: &Survey, now: u64) -> Vec<Finding> {
     let nodes =
         survey.members.iter().filter_map(|member| member.answer.as_ref().ok()?.node.as_ref());
     let nodes: Vec<_> = nodes.filter(|node| !node.authorities.is_empty()).collect();

@@ -170,15 +170,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     findings.extend(owners::judge(&source.apart()).await);
     findings.extend(access::judge(&mut session.client()?).await);
     findings.extend(checks::clocks(&survey, now.0));
-    findings.extend(checks::certificates(&survey, now.0));
-    findings.extend(expiry::authorities(&survey, now.0));
-    if let Some(material) = client.connection().security.material() {
-        findings.extend(checks::certificate(
-            "your own certificate",
-            Some(material.expires().0),
-            now.0,
-        ));
-    }
+    findings.extend(expiry::judge(source, &survey, now.0).await);
     if !args.quick {
         findings.extend(checks::audit(&client, &survey).await);
         findings.extend(secrets::judge(&mut session.client()?).await);

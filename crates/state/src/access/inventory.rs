@@ -1,0 +1,169 @@
+//! The certificates in use, as the agents have seen them in TLS handshakes.
+//!
+//! A certificate is recorded on its first use, so it does not matter who issued it. The newest
+//! certificate of a holder replaces the older ones. An older one counts only while a client still
+//! uses it, and that is recorded only when it expires soon.
+
+use alloc::collections::BTreeMap;
+use alloc::string::String;
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::cmp::Reverse;
+use core::time::Duration;
+
+use holdfast_types::time::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::credentials::Credentials;
+use super::expiry::FIRST_NOTICE;
+use super::revocation_list::CertificateId;
+
+/// Time in which a client closes the connections of a certificate that it has replaced.
+const HANDOVER: Duration = Duration::from_secs(30);
+/// Interval at which the use of an older certificate is recorded.
+const RECORD_EVERY: Duration = Duration::from_secs(300);
+/// Time after its last recorded use at which an older certificate counts as replaced.
+const IDLE_AFTER: Duration = Duration::from_secs(900);
+/// Time for which an expired certificate stays in the inventory.
+const KEPT_FOR: Duration = Duration::from_secs(86_400);
+
+/// A certificate that an agent or a client has used.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KnownCertificate {
+    /// Canonical serial.
+    pub serial: String,
+    /// SHA-256 of the public key, in hexadecimal.
+    pub key: String,
+    /// Holder, such as `user ada`.
+    pub holder: String,
+    /// Time at which it was issued.
+    pub issued_at: Timestamp,
+    /// Time at which it expires.
+    pub expires_at: Timestamp,
+    /// Fingerprint of the trusted CA at the end of its chain.
+    pub root: String,
+    /// Name of the CA in its chain that expires first.
+    pub ca: String,
+    /// Time at which that CA expires.
+    pub ca_expires_at: Timestamp,
+    /// First recorded use.
+    pub first_used: Timestamp,
+    /// Last recorded use.
+    pub last_used: Timestamp,
+}
+
+impl KnownCertificate {
+    /// Most certificates in the inventory.
+    pub const MOST: usize = 4096;
+    /// Most certificates of one holder in the inventory.
+    pub const MOST_OF_HOLDER: usize = 32;
+    /// Longest text in any field, in bytes.
+    const LONGEST_TEXT: usize = 200;
+
+    /// Returns the fields that a revocation can match.
+    pub fn id(&self) -> CertificateId<'_> {
+        CertificateId {
+            serial: &self.serial,
+            key: &self.key,
+            holder: &self.holder,
+            issued_at: self.issued_at,
+        }
+    }
+
+    /// Returns the time at which it leaves the inventory.
+    pub fn forgotten_at(&self) -> Timestamp {
+        self.expires_at.min(self.ca_expires_at) + KEPT_FOR
+    }
+
+    /// Returns `true` if a use at this time affects an alert, given the holder's newest certificate.
+    pub fn must_record_use(&self, used: Timestamp, newest: &Self) -> bool {
+        let replaced_at = newest.first_used + HANDOVER;
+        self.serial != newest.serial
+            && used > replaced_at
+            && used + FIRST_NOTICE >= self.expires_at.min(self.ca_expires_at)
+            && (self.last_used <= replaced_at || used >= self.last_used + RECORD_EVERY)
+    }
+
+    /// Returns the time until which it counts as in use, given the holder's newest certificate.
+    pub(super) fn in_use_until(&self, newest: &Self) -> Timestamp {
+        if self.serial == newest.serial {
+            self.forgotten_at()
+        } else if self.last_used > newest.first_used + HANDOVER {
+            self.last_used + IDLE_AFTER
+        } else {
+            Timestamp(0)
+        }
+    }
+
+    fn is_bounded(&self) -> bool {
+        let texts = [&self.serial, &self.key, &self.holder, &self.root, &self.ca];
+        texts.iter().all(|text| text.len() <= Self::LONGEST_TEXT)
+    }
+}
+
+impl Credentials {
+    /// Returns the most recently issued certificate of each holder.
+    pub fn newest_certificates(&self) -> BTreeMap<&str, &KnownCertificate> {
+        let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
+        all.sort_by_key(|one| (one.issued_at, one.expires_at, one.first_used));
+        let mut newest = BTreeMap::new();
+        for one in all {
+            newest.insert(one.holder.as_str(), one);
+        }
+        newest
+    }
+
+    /// Records an agent's report, and forgets the certificates of the `untrusted` CAs.
+    pub(super) fn observe(
+        &mut self,
+        seen: &[KnownCertificate],
+        untrusted: &[String],
+        now: Timestamp,
+    ) {
+        for one in seen.iter().filter(|one| one.is_bounded() && now < one.forgotten_at()) {
+            let mut one = one.clone();
+            one.last_used = one.last_used.min(now);
+            one.first_used = one.last_used;
+            if let Some(known) = self.certificates.get(&one.serial) {
+                one.first_used = known.first_used;
+                one.last_used = one.last_used.max(known.last_used);
+            }
+            self.certificates.insert(one.serial.clone(), Arc::new(one));
+        }
+        self.certificates.retain(|_, one| !untrusted.contains(&one.root));
+        self.forget_revoked();
+        for serial in self.excess(now) {
+            self.certificates.remove(&serial);
+        }
+    }
+
+    /// Removes revoked certificates, which ends their alerts.
+    pub(super) fn forget_revoked(&mut self) {
+        let revoked = self.revocation_list();
+        self.certificates.retain(|_, one| !revoked.covers(one.id()));
+    }
+
+    /// Returns the serials beyond the limits: replaced certificates, then those that expire last.
+    fn excess(&self, now: Timestamp) -> Vec<String> {
+        let newest = self.newest_certificates();
+        let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
+        all.sort_by_cached_key(|one| {
+            let newest = newest[one.holder.as_str()];
+            let is_in_use = now < one.in_use_until(newest);
+            (Reverse(is_in_use), one.serial != newest.serial, one.expires_at)
+        });
+        let mut per_holder = BTreeMap::<&str, usize>::new();
+        let mut kept = 0;
+        let mut excess = Vec::new();
+        for one in all {
+            let held = per_holder.entry(&one.holder).or_default();
+            if kept < KnownCertificate::MOST && *held < KnownCertificate::MOST_OF_HOLDER {
+                *held += 1;
+                kept += 1;
+            } else {
+                excess.push(one.serial.clone());
+            }
+        }
+        excess
+    }
+}
