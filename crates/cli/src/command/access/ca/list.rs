@@ -1,6 +1,6 @@
 //! `holdfast ca list`: the certificates of a directory, and those that the cluster uses or refuses.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use holdfast_types::Timestamp;
 use holdfast_wire::pb::v1 as pb;
@@ -34,6 +34,7 @@ struct Row {
 pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
     let (store, now) = (Store(&args.dir), clock::now());
     let mut rows = filed(store);
+    check_directory(args, &rows)?;
     let asked = match args.offline {
         true => Ok(Usage::default()),
         false => async { Usage::ask(&session.client()?).await }.await,
@@ -61,6 +62,20 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         }
     }
     Ok(page(&rows, &usage, now).warnings(warning))
+}
+
+/// Errors: the directory cannot be read, or it is the only source and has no certificate.
+fn check_directory(args: &Args, rows: &[Row]) -> Result<(), Failure> {
+    let dir = args.dir.display();
+    // Listing the cluster's certificates works from any working directory.
+    let is_needed = args.offline || args.dir != Path::new(".");
+    let problem = match std::fs::read_dir(&args.dir) {
+        Err(error) if is_needed => format!("cannot read the directory {dir}: {error}"),
+        _ if args.offline && rows.is_empty() => format!("the directory {dir} has no certificates"),
+        _ => return Ok(()),
+    };
+    Err(Failure::error(problem)
+        .next("specify the CA directory with --dir; after `holdfast init` it is /etc/holdfast"))
 }
 
 /// The authorities and certificates of a directory, without the replaced ones that count no more.
@@ -136,4 +151,20 @@ fn page(rows: &[Row], usage: &Usage, now: Timestamp) -> Page {
         let until = humanize::moment(token.expires_at_ms);
         page.text(format!("the join token of {} {state} until {until}", token.name))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_or_empty_directory_is_reported() {
+        let empty = tempfile::tempdir().expect("a directory");
+        let check = |dir, offline| check_directory(&Args { dir, offline }, &[]);
+        for offline in [false, true] {
+            let failure = check(empty.path().join("pki"), offline).expect_err("missing");
+            assert!(failure.message().contains("pki"), "{failure}");
+            assert_eq!(check(empty.path().into(), offline).is_err(), offline);
+        }
+    }
 }
