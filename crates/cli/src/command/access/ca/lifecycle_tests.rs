@@ -6,7 +6,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, TlsFiles, TlsMaterial};
 
 use super::rotate::{Step, take};
-use super::rotation_blockers::{Authorities, obstacles};
+use super::rotation_blockers::{Authorities, obstacles, unprepared_clients};
 use super::store::{Filed, Store};
 use super::usage::{AgentUse, Usage};
 use super::*;
@@ -169,6 +169,30 @@ fn no_step_is_safe_that_would_lock_somebody_out() {
     let certificate = agent("ada", old, &[]).certificate;
     usage.known.clients.push(pb::SeenClient { certificate, ..Default::default() });
     assert_eq!(obstacles(Step::Drop, &both, &usage, None).len(), 1);
+}
+
+#[test]
+fn agents_keep_the_old_ca_until_connected_guards_trust_the_new_one() {
+    let Authorities { old, new } = &two_authorities();
+    for (trusts, connected, expected) in [
+        (vec![old, new], true, [0, 0]),
+        (vec![old], true, [1, 1]),
+        (vec![old], false, [0, 1]),
+        (vec![], true, [0, 1]),
+    ] {
+        let AgentUse { certificate, trusts, .. } = agent("guard", old, &trusts);
+        let certificate =
+            certificate.map(|one| pb::CertificateInfo { holder: "workload db".into(), ..one });
+        let mut usage = Usage::default();
+        usage.known.clients.push(pb::SeenClient {
+            certificate,
+            connected_at_ms: 0,
+            connected,
+            trusts,
+        });
+        let found = [false, true].map(|strict| unprepared_clients(new, &usage, None, strict).len());
+        assert_eq!(found, expected, "{usage:?}");
+    }
 }
 
 #[test]

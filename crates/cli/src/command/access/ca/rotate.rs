@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::renew::{Renewer, failed};
-use super::rotation_blockers::{Authorities, obstacles};
+use super::rotation_blockers::{Authorities, obstacles, unprepared_clients};
 use super::store::{Store, put, read};
 use super::usage::Usage;
 use super::{CERT_MODE, KEY_MODE, load};
@@ -48,7 +48,7 @@ pub(crate) struct Args {
     /// Skip the safety check with the agents. Anyone without the files from the previous step is locked out.
     #[arg(long)]
     pub(super) unchecked: bool,
-    /// Drop the old CA even if users or workloads last connected with certificates that it issued.
+    /// Continue even if users or workloads may lack the new CA, or last used a certificate of the old one.
     #[arg(long)]
     pub(super) lock_out_clients: bool,
 }
@@ -81,13 +81,16 @@ impl Step {
         let dir = store.0.display();
         match self {
             Self::Begin => String::new(),
+            Self::Reissue | Self::Finish if store.is_of_agent() => {
+                "copy ca.pem to every agent and user; guards fetch it themselves".to_owned()
+            }
             Self::Reissue | Self::Finish => {
                 "copy ca.pem to every agent and every client".to_owned()
             }
             Self::Drop if store.is_of_agent() => format!(
-                "copy ca.key to every other voter, and run `holdfast ca renew --all --dir {dir}` \
-                 there; copy each learner's tls/agent.pem here, renew it with `holdfast ca renew \
-                 FILE --dir {dir}`, and copy it back; give users their renewed certificates and keys"
+                "copy ca.key to every other voter, and run `holdfast ca renew operator \
+                 {dir}/tls/agent.pem --dir {dir}` and `holdfast status` there; renew the \
+                 certificates of users; learners and guards renew their own"
             ),
             Self::Drop => "copy each renewed certificate and key to its holder".to_owned(),
         }
@@ -234,7 +237,7 @@ async fn look(args: &Args, session: &Session, step: Step) -> Result<Vec<String>,
     let store = Store(&args.dir);
     let client = session.client()?;
     let mut usage = Usage::ask(&client).await?;
-    if args.lock_out_clients {
+    if args.lock_out_clients && step == Step::Drop {
         usage.known.clients.clear();
     }
     // Somebody may have revoked them from another machine.
@@ -243,7 +246,17 @@ async fn look(args: &Args, session: &Session, step: Step) -> Result<Vec<String>,
         store.mark_revoked(&one.facts.serial)?;
     }
     let own = client.connection().security.material();
-    Ok(obstacles(step, &authorities(store)?, &usage, own.as_deref()))
+    let authorities = authorities(store)?;
+    let mut found = obstacles(step, &authorities, &usage, own.as_deref());
+    if step == Step::Reissue {
+        found.extend(unprepared_clients(
+            &authorities.new,
+            &usage,
+            own.as_deref(),
+            store.is_of_agent() && !args.lock_out_clients,
+        ));
+    }
+    Ok(found)
 }
 
 /// Waits until a step is safe. Errors: it is not, within the command's time.

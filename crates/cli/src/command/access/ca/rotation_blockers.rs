@@ -59,9 +59,41 @@ pub(super) fn obstacles(
             let one = client.certificate.as_ref()?;
             let (holder, when) = (&one.holder, humanize::moment(client.connected_at_ms));
             (one.signer == old && !revoked.covers(certificate_id(one))).then(|| {
-                format!("{holder} last connected with an old certificate, at {when} (or add --lock-out-clients)")
+                format!("{holder} last connected with an old certificate, at {when} (renew or revoke it, or add --lock-out-clients)")
             })
         }));
+    }
+    found
+}
+
+/// Clients that could no longer reach an agent with a certificate from the new CA.
+///
+/// A connected client that reports lacking it always counts. `strict` adds those that report
+/// nothing, and workloads that are not connected, such as a guard behind a partition.
+pub(super) fn unprepared_clients(
+    new: &CertificateFacts,
+    usage: &Usage,
+    own: Option<&TlsMaterial>,
+    strict: bool,
+) -> Vec<String> {
+    let new = new.fingerprint.to_string();
+    let revoked = usage.revocation_list();
+    let mut found = Vec::new();
+    for client in usage.known.clients.iter().filter(|client| !client.trusts.contains(&new)) {
+        let Some(one) = &client.certificate else { continue };
+        let is_own = own.is_some_and(|own| own.certificate().serial == one.serial);
+        if is_own || revoked.covers(certificate_id(one)) {
+            continue;
+        }
+        let holder = &one.holder;
+        if client.connected && !client.trusts.is_empty() {
+            found.push(format!("{holder} does not trust the new CA"));
+        } else if strict && (client.connected || holder.starts_with("workload ")) {
+            found.push(format!(
+                "{holder} has not confirmed that it trusts the new CA (if you gave it ca.pem, add \
+                 --lock-out-clients)"
+            ));
+        }
     }
     found
 }
