@@ -2,6 +2,7 @@
 //!
 //! Every agent asks the voters through their API, itself included, so one check decides who may
 //! renew. The key stays the same: one file changes, and the reloader picks it up.
+//! An agent without the CA key also renews once a voter has moved to a newer CA.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -9,10 +10,10 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_wire::ca::Authority;
-use holdfast_wire::pb::v1::RenewCertificateRequest;
 use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
+use holdfast_wire::pb::v1::{RenewCertificateRequest, RenewCertificateResponse};
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
 use crate::access::certificate_reload::CertificateReloader;
@@ -46,45 +47,86 @@ pub(crate) fn begin(
     tls: Arc<CertificateReloader>,
 ) {
     let (Tls::Mutual { cert, .. }, true) = (&config.tls, config.renewal.enabled) else { return };
-    let parts = (group.clone(), tls, cert.clone());
-    tasks.run("certificate-renewal", parts, |(group, tls, file)| async move {
+    let parts = (group.clone(), tls, cert.clone(), config.renewal.ca_key.is_none());
+    tasks.run("certificate-renewal", parts, |(group, tls, file, lacks_key)| async move {
         let mut pause = CHECK_EVERY;
+        let mut attempted = Instant::now();
         loop {
-            sleep(pause).await;
+            sleep(CHECK_EVERY).await;
             let material = tls.material();
+            if lacks_key && follow_rotation(&group, &material, &file).await {
+                continue;
+            }
+            if attempted.elapsed() < pause {
+                continue;
+            }
             let is_due = material.expires() <= group.wall_time() + RENEW_WITHIN;
             let failure = if is_due { renew(&group, &material, &file).await.err() } else { None };
             pause = failure.map_or(CHECK_EVERY, |why| {
                 tracing::warn!(expires = %material.expires(), why, "cannot renew the certificate");
                 (pause * 2).min(LONGEST_PAUSE)
             });
+            attempted = Instant::now();
         }
     });
+}
+
+/// Returns `true` if a voter with a newer CA has renewed the certificate.
+async fn follow_rotation(group: &Group, material: &TlsMaterial, file: &Path) -> bool {
+    let bundle = material.authorities();
+    let cluster = material.identity().cluster.as_deref().unwrap_or_default();
+    let is_successor = |ca: &&CertificateFacts| {
+        material.signer().precedes(ca, bundle) && ca.is_authority_of(cluster)
+    };
+    let Some(successor) = bundle.iter().rfind(is_successor) else { return false };
+    let members = group.status().borrow().members.clone();
+    for voter in members.iter().filter(|member| member.voter) {
+        let request = RenewCertificateRequest { authorities_only: true, ..Default::default() };
+        let trust = ask(&voter.api_address, material, request).await;
+        if !trust.is_ok_and(|trust| trust.signer == successor.fingerprint.to_string()) {
+            continue;
+        }
+        match renew_at(&voter.api_address, material, file).await {
+            Ok(()) => return true,
+            Err(why) => tracing::warn!(voter = voter.name, why, "cannot move to the new CA"),
+        }
+    }
+    false
 }
 
 async fn renew(group: &Group, material: &TlsMaterial, file: &Path) -> Result<(), String> {
     let members = group.status().borrow().members.clone();
     let mut failures = Vec::new();
     for voter in members.iter().filter(|member| member.voter) {
-        let asked = timeout(PATIENCE, ask(&voter.api_address, material)).await;
-        match asked.unwrap_or_else(|_| Err("no response".to_owned())) {
-            Ok(pem) => return store(pem, material, file).await,
+        match renew_at(&voter.api_address, material, file).await {
+            Ok(()) => return Ok(()),
             Err(why) => failures.push(format!("{}: {why}", voter.name)),
         }
     }
     Err(format!("no voter signed it ({})", failures.join("; ")))
 }
 
-async fn ask(address: &str, material: &TlsMaterial) -> Result<String, String> {
+async fn renew_at(address: &str, material: &TlsMaterial, file: &Path) -> Result<(), String> {
+    let response = ask(address, material, RenewCertificateRequest::default()).await?;
+    store(response.certificate, material, file).await
+}
+
+async fn ask(
+    address: &str,
+    material: &TlsMaterial,
+    request: RenewCertificateRequest,
+) -> Result<RenewCertificateResponse, String> {
     // A URI has an IPv6 address in brackets, and a certificate has it without.
     let host = address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
     let endpoint = Endpoint::from_shared(format!("https://{address}"))
         .and_then(|endpoint| endpoint.tls_config(material.client(host)))
         .map_err(|error| error.to_string())?;
-    let channel = endpoint.connect().await.map_err(|error| error.to_string())?;
-    let mut client = CredentialServiceClient::new(channel);
-    let response = client.renew_certificate(RenewCertificateRequest::default()).await;
-    Ok(response.map_err(|status| status.message().to_owned())?.into_inner().certificate)
+    let call = async {
+        let channel = endpoint.connect().await.map_err(|error| error.to_string())?;
+        let response = CredentialServiceClient::new(channel).renew_certificate(request).await;
+        response.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
+    };
+    timeout(PATIENCE, call).await.unwrap_or_else(|_| Err("no response".to_owned()))
 }
 
 /// Replaces the certificate file, unless the agent could not start with the new one.
@@ -96,7 +138,10 @@ async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), S
     if !is_trusted || new.public_key != old.public_key || new.identity != old.identity {
         return Err("the new certificate does not match this agent's key, name or CA".to_owned());
     }
-    if new.ends <= old.ends {
+    let bundle = material.authorities();
+    let has_newer_ca =
+        bundle.iter().any(|ca| material.signer().precedes(ca, bundle) && new.is_signed_by(ca));
+    if new.ends <= old.ends && !has_newer_ca {
         return Err("the CA expires soon; replace it with `holdfast ca rotate`".to_owned());
     }
     let file = file.to_owned();

@@ -133,6 +133,11 @@ impl CredentialService for Handler {
         let shown = certificate_of(&request);
         let call = Call::of(request)?;
         let shown = shown.filter(|_| !call.caller.has_token());
+        if let (Some(tls), Some(shown)) = (&self.0.tls, &shown)
+            && call.body.authorities_only
+        {
+            tls.note_trust(&shown.serial, &call.body.trusted);
+        }
         let mut response = renewal::trusted_authorities(&self.0);
         if !call.body.authorities_only {
             response.certificate = renewal::renew(&self.0, shown, call.within).await?;

@@ -46,7 +46,9 @@ pub(super) async fn renew(
     if !has_host(&subject, members.iter().map(|member| member.name.as_str())) {
         return Err(refused(format!("the host of {} is not a member", shown.holder)));
     }
-    if view.credentials.blocks_renewal(&shown.holder, shown.ends) {
+    if view.credentials.revocation_list().covers(shown.id())
+        || view.credentials.blocks_renewal(&shown.holder, shown.ends)
+    {
         return Err(refused(format!("the certificate of {} is revoked", shown.holder)));
     }
     let now = context.deps.clock.now();
