@@ -65,9 +65,13 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if the answer was below `min_up` already, and no override opens another pool.
     fn stays_below_min_up(&self) -> bool {
-        let Previous { answer, overrides, .. } = self.inputs.previous;
-        let serving = self.pool(answer.active.as_ref());
-        serving.is_some_and(|pool| !has_min_up(pool, |endpoint| self.was_served(endpoint)))
+        let Previous { answer, overrides, memory, .. } = self.inputs.previous;
+        let Some(pool) = self.pool(answer.active.as_ref()) else { return false };
+        // An address family that has nothing else keeps its removed endpoints in the answer.
+        let counts = |it: &&Served| {
+            it.pool == pool.name && memory.admission.get(&it.endpoint) != Some(&Admission::Out)
+        };
+        answer.served.iter().filter(counts).count() < usize::from(pool.min_up)
             && overrides.iter().all(|record| self.inputs.overrides.contains(record))
             && self.records(IntentEffect::Prefer).all(|record| overrides.contains(record))
     }

@@ -48,6 +48,7 @@ const RULES: &[(&str, Applies)] = &[
     ("a diverted service fails back to a better standby", improves_standby),
     ("a standby with a stale verdict can replace an excluded server", trusts_stale_verdict),
     ("a last resort leaves out dead servers", drops_dead_servers),
+    ("a dead server leaves a partly drained pool whose failover is held", leaves_held_pool),
     ("the weakest drain yields first", serves_last_resort),
     ("flap damping withholds at most half of a pool", damps_less),
     ("a new service prefers an unchecked pool to an excluded one", serves_unchecked),
@@ -178,14 +179,17 @@ fn blocked_by(cluster: &Cluster) -> Option<BlockReason> {
 /// At 18, traffic that stays diverted can move from one standby to another without a gate.
 fn standby_move_is_held(it: &Comparison<'_>) -> bool {
     use BlockReason::{Cooldown, HoldDown, ManualFailback, ManualMode, ObserveMode};
-    matches!(
-        it.action,
-        Action::Return { .. }
-            | Action::EndWindow(_)
-            | Action::Health(_, ObserverState::Up)
-            | Action::Edit(Edit::RemoveServer(_))
-    ) && it.answers_differ()
-        && it.new.answers() == it.before.answers()
+    let stays = match it.action {
+        Action::Return { .. } | Action::EndWindow(_) | Action::Health(_, ObserverState::Up) => {
+            it.new.answers() == it.before.answers()
+        }
+        Action::Edit(Edit::RemoveServer(_)) => {
+            serving_priority(it, it.new) == serving_priority(it, it.before)
+        }
+        _ => false,
+    };
+    stays
+        && it.answers_differ()
         && matches!(
             blocked_by(it.new),
             Some(Cooldown | HoldDown | ManualFailback | ManualMode | ObserveMode)
@@ -269,6 +273,20 @@ fn drops_dead_servers(it: &Comparison<'_>) -> bool {
         && old.blocked.is_none()
         && !is_alive(&old.selection.served)
         && it.new.status(0).is_some_and(|new| is_alive(&new.selection.served))
+}
+
+/// At 18, it stays in the answer until the failover is released.
+fn leaves_held_pool(it: &Comparison<'_>) -> bool {
+    let Some(old) = it.old.status(0) else { return false };
+    let is_alive = |served: &&Served| {
+        old.endpoints.iter().any(|it| it.endpoint == served.endpoint && it.verdict != Verdict::Down)
+    };
+    let alive = old.selection.served.iter().filter(is_alive);
+    it.answers_differ()
+        && it.records().any(excludes)
+        && old.blocked.is_some()
+        && blocked_by(it.old) == blocked_by(it.new)
+        && it.new.served(0) == alive.map(|served| Server::at(&served.address)).collect()
 }
 
 fn serving_priority(it: &Comparison<'_>, cluster: &Cluster) -> Option<u16> {
