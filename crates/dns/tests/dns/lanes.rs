@@ -259,6 +259,19 @@ fn an_exclusive_name_needs_the_lease_of_its_own_group_on_every_way() {
 }
 
 #[test]
+fn a_cname_into_a_missing_subzone_ends_in_a_referral() {
+    let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).owner("eu.hf.test", EU, 1);
+    let parent = parent.record("eu.hf.test", RecordData::Ns(name("a1.eu.hf.test")));
+    let parent = parent.record("www.hf.test", RecordData::Cname(name("shop.eu.hf.test")));
+    let mut server = Server::of(&[parent]);
+    let reply = server.ask("www.hf.test.", RecordType::A);
+    assert_eq!(reply.metadata.response_code, ResponseCode::NoError);
+    assert_eq!(reply.authorities[0].record_type(), RecordType::NS);
+    Of::group(EU, 1).zone("eu.hf.test", 2).owner("eu.hf.test", EU, 1).publish(&server.0);
+    assert_eq!(server.host("www.hf.test."), Ok(2));
+}
+
+#[test]
 fn only_an_agent_of_another_region_refers_to_the_holders_of_a_lease() {
     let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).owner("eu.hf.test", EU, 1);
     let parent = parent.record("eu.hf.test", RecordData::Ns(name("a1.eu.hf.test")));

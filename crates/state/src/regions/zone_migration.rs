@@ -6,6 +6,7 @@
 use alloc::vec::Vec;
 
 use holdfast_types::id::GroupId;
+use holdfast_types::spec::Zone;
 
 use crate::log::command::Command;
 use crate::regions::registry::{RegionChange, ZoneMove, ZoneRelease};
@@ -35,6 +36,11 @@ pub fn voters_report(global: &View, region: &View) -> Option<Command> {
             voters: (*region.voters).clone(),
         })
     })
+}
+
+/// Returns `true` if a zone declares nothing that would be lost when it merges into its parent.
+pub fn can_merge(zone: &Zone) -> bool {
+    *zone == Zone::new(zone.name.clone(), zone.soa.clone(), zone.name_servers.clone(), zone.ttl)
 }
 
 /// Returns what one group has committed and the other does not know.

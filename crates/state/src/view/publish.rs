@@ -22,6 +22,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::registration::EndpointLease;
 use holdfast_failover::status::{CheckStatus, EndpointStatus, ServiceStatus};
 use holdfast_types::id::ServiceId;
+use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::name::DnsName;
 use holdfast_types::shared_map::SharedMap;
 use holdfast_types::spec::{NameServer, Zone};
@@ -382,8 +383,13 @@ impl Published {
                     static_names(zone, &state.dynamic, state.derived_records(), of_service)
                 });
                 let mut names = names.unwrap_or_default();
-                if served.is_some() && data.writers.incomplete.contains_key(&apex) {
-                    refuse_missing(&apex, &mut names, of_service);
+                let is_own = |lost: &&DnsName| {
+                    **lost == apex || data.logic_version >= REGION_SUBZONES && lost.is_within(&apex)
+                };
+                for lost in
+                    data.writers.incomplete.keys().filter(|_| served.is_some()).filter(is_own)
+                {
+                    refuse_missing(lost, &mut names, of_service);
                 }
                 renaming.replace(&self.view.answers, old, names);
             }

@@ -45,6 +45,17 @@ impl State {
                 ),
             });
         }
+        if self.can_delegate(&stored.zone)
+            && let Some(subzone) = self.subzones(&stored.zone).next()
+        {
+            return Err(Rejection::InUse {
+                name: alloc::format!("zone {apex}"),
+                user: alloc::format!("the delegation of zone {subzone}"),
+                next_step: alloc::format!(
+                    "take it back first: holdfast zone move {subzone} --to global"
+                ),
+            });
+        }
         let key = DeclarationKey::Zone(apex.clone());
         self.check_unused(&key)?;
         if !stored.signing.keys.is_empty() {

@@ -1,6 +1,6 @@
 //! Subzones: zones of region groups that lie below a zone of the global group.
 //!
-//! The parent delegates each to the agents of its region, unless it declares NS records there itself.
+//! The parent delegates each to the agents of its region, besides any NS records that it declares.
 //!
 //! Invariant: zones of one group never nest. So a subzone begins at an unused name, and merges into
 //! its parent when it returns to the global group.
@@ -15,6 +15,7 @@ use holdfast_types::spec::{Kind, Record, RecordData, Zone};
 
 use super::name_servers::choose;
 use crate::log::command::Rejection;
+use crate::regions::zone_migration::can_merge;
 use crate::view::publish::zone_of;
 use crate::{State, ZoneState};
 
@@ -32,7 +33,7 @@ impl State {
         Some(&*self.data.zones.get(&apex)?.zone).filter(|zone| self.can_delegate(zone))
     }
 
-    fn subzones<'a>(&'a self, zone: &'a Zone) -> impl Iterator<Item = &'a DnsName> {
+    pub(super) fn subzones<'a>(&'a self, zone: &'a Zone) -> impl Iterator<Item = &'a DnsName> {
         let ownership = &self.data.ownership;
         let moved = ownership.owners.range(zone.name.clone()..).map(|(apex, _)| apex);
         let below = moved.take_while(move |apex| apex.is_within(&zone.name));
@@ -43,14 +44,21 @@ impl State {
     pub(super) fn delegations(&self, zone: &Zone) -> Vec<Record> {
         let ownership = &self.data.ownership;
         let mut records = Vec::new();
-        for apex in
-            self.subzones(zone).filter(|apex| self.can_delegate(zone) && !declares_cut(zone, apex))
-        {
+        for apex in self.subzones(zone).filter(|_| self.can_delegate(zone)) {
             let group = ownership.owners.get(apex).and_then(|owner| ownership.group(owner.group));
             let Some(group) = group else { continue };
             let agents = self.data.agents.values().filter(|one| one.agent.region == group.region);
             let agents = agents.map(|one| (&one.agent, &one.dns_addresses));
-            for server in choose(apex, agents, |name| !self.index.names.contains_key(name)) {
+            let servers = choose(apex, agents, |name| !self.index.names.contains_key(name));
+            // Without a delegation, the parent would deny the names of a lost region.
+            if servers.is_empty()
+                && let Some(stored) = self.data.zones.get(&zone.name)
+            {
+                records.extend(
+                    stored.delegations.iter().filter(|one| one.name.is_within(apex)).cloned(),
+                );
+            }
+            for server in servers {
                 records.extend(server.glue(zone.ttl));
                 let data = RecordData::Ns(server.name);
                 records.push(Record { name: apex.clone(), ttl: zone.ttl, data });
@@ -102,9 +110,7 @@ impl State {
     /// Checks that a returning subzone has nothing but services, which its parent can take.
     pub(crate) fn check_merges(&self, parent: &Zone, subzone: &ZoneState) -> Result<(), String> {
         let zone = &*subzone.zone;
-        let plain =
-            Zone::new(zone.name.clone(), zone.soa.clone(), zone.name_servers.clone(), zone.ttl);
-        if *zone != plain || !subzone.dynamic.is_empty() {
+        if !can_merge(zone) || !subzone.dynamic.is_empty() {
             return Err(format!(
                 "only its services can merge into zone {}; first remove its records and its dnssec, \
                  transfer, updates, primaries and client_subnet settings",

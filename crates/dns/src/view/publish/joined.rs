@@ -4,12 +4,12 @@
 //! as much as it does in one lane, and the table is compiled from the same few changes.
 //!
 //! Invariant: a name has the data of the view that the [`Directory`] gives for its closest apex.
-//! Only the DS records of an apex come from the view of its parent.
+//! Only the DS records of an apex, and the delegation of a missing zone, come from its parent's view.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use holdfast_failover::answer::Kind;
+use holdfast_failover::answer::{Kind, zone_of};
 use holdfast_failover::answers::{Answers, NameAnswers, RecordSets};
 use holdfast_types::{DnsName, GroupId, ServiceId, SharedMap};
 
@@ -75,7 +75,7 @@ impl Joined {
         if !Arc::ptr_eq(&old.directory, &self.directory) {
             let (was, now) = (&old.directory.routes, &self.directory.routes);
             for apex in was.keys().chain(now.keys()).filter(|at| was.get(*at) != now.get(*at)) {
-                let view = self.view_of(&apex.to_wire());
+                let view = self.view_of(&apex.to_wire()).or_else(|| self.delegating(apex));
                 names.extend(view.into_iter().flat_map(|view| names_within(&view.answers, apex)));
                 names.extend(names_within(&answers, apex));
                 zones.insert(apex.clone());
@@ -101,7 +101,9 @@ impl Joined {
     /// The data that a name has in the joined view.
     fn data_of(&self, name: &DnsName) -> Option<Arc<NameAnswers>> {
         let in_zone = |name: &DnsName| self.view(self.directory.find(&name.to_wire())?);
-        let view = in_zone(name)?;
+        let Some(view) = in_zone(name) else {
+            return self.delegating(name)?.answers.names.get(name).cloned();
+        };
         let own = view.answers.names.get(name).cloned();
         let parent = name.parent().filter(|_| self.directory.routes.contains_key(name));
         let parent = parent.and_then(|parent| in_zone(&parent));
@@ -115,6 +117,16 @@ impl Joined {
         let mut both = own.map_or_else(empty, Arc::unwrap_or_clone);
         both.sets.change(|sets| sets.push(ds.clone()));
         Some(Arc::new(both))
+    }
+
+    /// The global view, if it delegates a name whose zone this agent lacks.
+    ///
+    /// Without that delegation, a CNAME into the zone would end in the parent's NXDOMAIN.
+    fn delegating(&self, name: &DnsName) -> Option<&Arc<Published>> {
+        let global = self.views.get(&GroupId::GLOBAL)?;
+        let parent = zone_of(&global.answers, name)?;
+        let route = self.directory.routes.get(&parent.zone.name)?;
+        (*route == Route::Lane(GroupId::GLOBAL)).then_some(global)
     }
 
     fn view<'a>(&'a self, route: &'a Route) -> Option<&'a Arc<Published>> {

@@ -52,6 +52,7 @@ impl State {
         let over = self.data.writers.incomplete.iter().filter(|(_, until)| **until <= self.data.at);
         for apex in over.map(|(apex, _)| apex.clone()).collect::<Vec<_>>() {
             self.writer_history().incomplete.remove(&apex);
+            let apex = self.parent_zone(&apex).map_or(apex, |parent| parent.name.clone());
             self.published.mark_records(&apex);
             if !self.is_frozen_name(&apex) {
                 self.touch_zone(&apex, work.index);

@@ -78,11 +78,12 @@ impl State {
         declined: &str,
     ) {
         let was_held = self.data.ownership.owners.get(apex).is_some_and(|owner| owner.held);
-        let is_merged = self.parent_zone(apex).is_some();
-        if is_merged && !was_held {
+        let parent = self.parent_zone(apex).map(|parent| parent.name.clone());
+        if !was_held && let Some(parent) = &parent {
             self.note_lost_zone(apex);
+            self.published.mark_records(parent);
         }
-        let held = was_held || is_merged || self.data.zones.contains_key(apex);
+        let held = was_held || parent.is_some() || self.data.zones.contains_key(apex);
         self.set_owner(apex, ZoneOwner { group: self.data.group, epoch, held }, declined);
         let skipped = self.skipped_if_unknown();
         let skip = |zone: &mut crate::ZoneState| {

@@ -10,6 +10,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
+use holdfast_state::regions::zone_migration::can_merge;
 use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
@@ -77,7 +78,8 @@ pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failur
         (_, true) => format!("zone {zone} moved to group {to} (owner epoch {})", arrived.epoch),
         (_, false) => format!("zone {zone} belongs to group {to} already"),
     };
-    if !arrived.declared && !(has_moved && to == GLOBAL_NAME) {
+    let has_returned = has_moved && to == GLOBAL_NAME;
+    if !arrived.declared && !has_returned {
         text += "\nit does not exist yet; create it with `holdfast apply -f FILE`";
     }
     session.out.page(&Page::line(json::of(&arrived), text))
@@ -116,7 +118,7 @@ impl Mover<'_> {
                     "correct the name, or create the group: holdfast region add {to}"
                 )));
             }
-            self.check_apex(&known)?;
+            self.check_apex(&known).await?;
             let owner = self.entry(known).owner;
             let said = self.ask(&owner).await?;
             let sender = (owner.as_str(), said.logic_version);
@@ -168,7 +170,7 @@ impl Mover<'_> {
     }
 
     /// Checks that the name lies inside no zone, unless that zone can delegate it.
-    fn check_apex(&self, known: &pb::ListRegionGroupsResponse) -> Result<(), Failure> {
+    async fn check_apex(&self, known: &pb::ListRegionGroupsResponse) -> Result<(), Failure> {
         let MoveArgs { zone, to, .. } = self.args;
         let live = known.zones.iter().filter(|one| one.declared || one.owner != GLOBAL_NAME);
         let apexes = live.filter_map(|one| Some((one.zone.parse::<DnsName>().ok()?, &one.owner)));
@@ -180,8 +182,7 @@ impl Mover<'_> {
                 return Ok(());
             }
             if to.as_str() == GLOBAL_NAME {
-                note(&format!("in the global group, the services of {zone} belong to zone {apex}"));
-                return Ok(());
+                return self.check_merge(&from, &apex).await;
             }
             let problem = format!("cannot move {zone} between regions: it lies below zone {apex}");
             let next = format!("apply its services in a zone of region {to}, or move it to global");
@@ -190,6 +191,23 @@ impl Mover<'_> {
         let problem =
             format!("cannot move {zone}: it is inside zone {apex}, which moves as a whole");
         let next = format!("holdfast zone move {apex} --to {to}, or choose an apex outside it");
+        Err(Failure::new(Exit::Blocked, problem).next(next))
+    }
+
+    /// Checks that the zone can merge into its parent, before it is frozen for that.
+    async fn check_merge(&self, owner: &str, parent: &DnsName) -> Result<(), Failure> {
+        let zone = &self.args.zone;
+        // The move itself reports a group that does not respond.
+        let Ok(stored) = super::get(&self.client.in_group(owner), zone.as_str(), false).await
+        else {
+            return Ok(());
+        };
+        if stored.dynamic.is_empty() && can_merge(&super::name_servers::served(&stored)?) {
+            return Ok(());
+        }
+        let problem = format!("cannot move {zone}: only its services can merge into zone {parent}");
+        let next =
+            format!("remove its records and other settings first: holdfast edit zone {zone}");
         Err(Failure::new(Exit::Blocked, problem).next(next))
     }
 

@@ -64,3 +64,26 @@ fn a_subzone_with_records_stays_in_its_region() {
     assert_eq!(published(&mut two.region, "www.eu.example.test"), "192.0.2.99");
     assert_eq!(published(&mut two.global, SUBZONE), "a1.eu.example.test.");
 }
+
+#[test]
+fn a_parent_without_services_cannot_be_deleted_either() {
+    let mut two = Two::new();
+    apply(&mut two.global, declare_zone(bare("svc.test")));
+    two.send(&named("eu.svc.test"), EU);
+    let delete = Command::DeleteZone { name: named("svc.test") };
+    assert_eq!(attempt(&mut two.global, delete).expect_err("it delegates").reason(), "IN_USE");
+}
+
+#[test]
+fn the_names_of_a_lost_subzone_are_not_denied_before_they_can_be_applied_again() {
+    let mut state = delegated().global;
+    seat(&mut state, &[(2, "us")]);
+    apply(&mut state, Command::RemoveAgent { id: AgentId(1) });
+    assert_eq!(published(&mut state, SUBZONE), "a1.eu.example.test.");
+    apply(&mut state, Command::MoveZone(ZoneMove::Reclaim { apex: named(SUBZONE) }));
+    let missing = named::<DnsName>(SUBZONE).child("*").expect("a name");
+    assert!(state.view().answers.names.get(&missing).is_some_and(|here| here.refused));
+    apply(&mut state, declare(cart()));
+    try_at(&mut state, NOON + HOUR, Command::AdvanceTime).expect("possible");
+    assert!(!state.view().answers.names.contains_key(&missing));
+}
