@@ -62,8 +62,11 @@ pub(super) async fn give(
         polling.pause().await;
     }
     migration::give_to(fresh(client), zone.clone(), region.clone()).await?;
-    name_servers::create(&fresh(client).in_group(region.as_str()), zone).await?;
+    let created = name_servers::create(&fresh(client).in_group(region.as_str()), zone).await?;
     note(&format!("the group of region {region} owns zone {zone}"));
+    if let Some(warning) = name_servers::private_glue(&[created]) {
+        note(&format!("warning: {warning}"));
+    }
     Ok(match register.parent_of(zone) {
         Some(parent) => format!("create services in {zone}; zone {parent} already delegates it"),
         None => {

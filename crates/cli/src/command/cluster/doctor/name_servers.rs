@@ -42,20 +42,26 @@ fn glue(server: &pb::NameServer) -> impl Iterator<Item = IpAddr> {
 }
 
 /// The DNS listeners of a member; none if it does not respond.
-fn listeners(member: &Member) -> impl Iterator<Item = IpAddr> {
+fn listeners(member: &Member) -> impl Iterator<Item = SocketAddr> {
     let node = member.answer.as_ref().ok().and_then(|answer| answer.node.as_ref());
     let all = node.into_iter().flat_map(|node| node.dns_address.split(','));
-    all.filter_map(|text| text.trim().parse::<SocketAddr>().ok()).map(|at| at.ip())
+    all.filter_map(|text| text.trim().parse::<SocketAddr>().ok())
 }
 
-/// The declared addresses at which neither a member nor another server answers.
+/// The addresses at which neither a member nor another server answers on port 53.
 async fn silent_addresses(members: &[Member], zones: &[&pb::ZoneEntry]) -> BTreeSet<IpAddr> {
-    let served: BTreeSet<IpAddr> = members.iter().flat_map(listeners).collect();
+    let sockets: BTreeSet<SocketAddr> = members.iter().flat_map(listeners).collect();
+    let served: BTreeSet<IpAddr> = sockets.iter().map(SocketAddr::ip).collect();
     let mut others = BTreeMap::new();
-    for zone in zones.iter().filter(|zone| !zone.follows_members) {
-        others.extend(zone.name_servers.iter().flat_map(glue).map(|ip| (ip, zone.name.as_str())));
+    for zone in zones {
+        let is_in_doubt = |ip: &IpAddr| match served.contains(ip) {
+            true => !ip.is_loopback() && !sockets.contains(&SocketAddr::new(*ip, DNS_PORT)),
+            // The public address of a member is often out of reach from behind its NAT.
+            false => !zone.follows_members,
+        };
+        let addresses = zone.name_servers.iter().flat_map(glue).filter(is_in_doubt);
+        others.extend(addresses.map(|ip| (ip, zone.name.as_str())));
     }
-    others.retain(|ip, _| !served.contains(ip));
     // The zones of a trial on loopback are not delegated, and often have example addresses.
     if served.iter().all(IpAddr::is_loopback) {
         return others.into_keys().filter(IpAddr::is_loopback).collect();
@@ -84,15 +90,15 @@ fn dead(zone: &pb::ZoneEntry, members: &[Member], silent: &BTreeSet<IpAddr>) -> 
     let running: Vec<String> = running.map(|one| format!("{}.{apex}", one.listed.name)).collect();
     let mut dead = Vec::new();
     for server in &zone.name_servers {
-        let is_dead = |ip: &IpAddr| match zone.follows_members {
-            true => !running.contains(&server.name),
-            false => silent.contains(ip),
-        };
+        let is_down = zone.follows_members && !running.contains(&server.name);
+        let is_dead = |ip: &IpAddr| is_down || silent.contains(ip);
         dead.extend(glue(server).filter(is_dead).map(|ip| format!("{} at {ip}", server.name)));
     }
     let text = format!("name servers of {apex} do not respond from here: {}", dead.join(", "));
     let next = match zone.follows_members {
-        true => "start their agents, or if they are lost: holdfast cluster remove NAME".to_owned(),
+        true => "start or remove their agents; one that does not listen on port 53 needs \
+                 node.public_addresses"
+            .to_owned(),
         false => correct_the_list(apex),
     };
     (!dead.is_empty()).then(|| Finding::warning(CHECK, text, next))
@@ -101,7 +107,8 @@ fn dead(zone: &pb::ZoneEntry, members: &[Member], silent: &BTreeSet<IpAddr>) -> 
 /// A zone that depends on one host, although several could serve it.
 fn too_few(zone: &pb::ZoneEntry, members: &[Member]) -> Option<Finding> {
     let apex = &zone.name;
-    let hosts: BTreeSet<IpAddr> = members.iter().filter_map(|one| listeners(one).next()).collect();
+    let hosts: BTreeSet<IpAddr> =
+        members.iter().filter_map(|one| Some(listeners(one).next()?.ip())).collect();
     let all: BTreeSet<IpAddr> = zone.name_servers.iter().flat_map(glue).collect();
     let has_several = match zone.name_servers.as_slice() {
         [_] => false,

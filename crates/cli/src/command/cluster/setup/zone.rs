@@ -9,7 +9,7 @@ use holdfast_wire::pb::v1 as pb;
 use super::{failed, files, progress};
 use crate::client::{Client, rpc};
 use crate::command::zones::zone::name_servers::{REPORTING, apply, served};
-pub(super) use crate::command::zones::zone::name_servers::{create, delegation};
+pub(super) use crate::command::zones::zone::name_servers::{create, delegation, private_glue};
 use crate::failure::Failure;
 use crate::polling::Polling;
 use crate::server_args::HostArgs;
@@ -112,19 +112,6 @@ async fn extend_declared(
             outcome => return outcome.map(|_| Some(zone)),
         }
     }
-}
-
-/// Warns of glue that resolvers on the internet cannot reach.
-pub(super) fn private_glue(zones: &[Zone]) -> Option<String> {
-    let servers = zones.iter().flat_map(|zone| &zone.name_servers);
-    let private = servers.flat_map(|server| &server.addresses).find(|address| match address {
-        IpAddr::V4(v4) => v4.is_private(),
-        IpAddr::V6(v6) => v6.is_unique_local(),
-    })?;
-    Some(format!(
-        "{private} is a private address; for a public zone, set node.public_addresses on its host, \
-         and join further hosts with --public-address"
-    ))
 }
 
 async fn get(client: &Client, name: &DnsName) -> Result<pb::GetZoneResponse, Failure> {

@@ -1,6 +1,7 @@
 //! `holdfast zone name-servers`, and zones whose name servers follow the members.
 
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use holdfast_types::DnsName;
@@ -148,6 +149,19 @@ pub(crate) fn delegation(zone: &Zone) -> Vec<String> {
         })
     });
     ns.chain(glue).collect()
+}
+
+/// Warns of glue that resolvers on the internet cannot reach.
+pub(crate) fn private_glue(zones: &[Zone]) -> Option<String> {
+    let servers = zones.iter().flat_map(|zone| &zone.name_servers);
+    let private = servers.flat_map(|server| &server.addresses).find(|address| match address {
+        IpAddr::V4(v4) => v4.is_private(),
+        IpAddr::V6(v6) => v6.is_unique_local(),
+    })?;
+    Some(format!(
+        "{private} is a private address; for a public zone, set node.public_addresses on its host, \
+         and join further hosts with --public-address"
+    ))
 }
 
 /// Warns of the name servers and addresses that a declaration removes.
