@@ -6,10 +6,12 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::Finding;
 use super::checks::answered;
+use crate::client::Client;
+use crate::command::failover::service::declared;
 use crate::placement::{blind_after, warning};
 use crate::survey::Survey;
 
-pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
+pub(super) async fn judge(client: &Client, survey: &Survey) -> Vec<Finding> {
     let members = &survey.cluster.members;
     let losses = blind_after(members, survey.cluster.logic_version);
     let newer = blind_after(members, State::LOGIC_VERSION);
@@ -30,8 +32,7 @@ pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
     }];
     let told: Vec<&pb::Node> =
         answered(survey).filter_map(|(_, answer)| answer.node.as_ref()).collect();
-    // A region's group is meant to keep deciding while it is cut off.
-    if !GroupId(survey.cluster.group).is_regional() {
+    if !probes_only_its_region(client, &survey.cluster).await {
         findings.extend(anchors(members, &told));
     }
     findings.extend(told.iter().filter_map(|node| silent_anchors(node)));
@@ -40,6 +41,16 @@ pub(super) fn judge(survey: &Survey) -> Vec<Finding> {
             .filter_map(|(member, answer)| region(&member.listed, &answer.node.as_ref()?.region)),
     );
     findings
+}
+
+/// Such a region group needs no anchors: it is meant to keep deciding while it is cut off.
+async fn probes_only_its_region(client: &Client, group: &pb::GetClusterResponse) -> bool {
+    let Some(member) = group.members.first().filter(|_| GroupId(group.group).is_regional()) else {
+        return false;
+    };
+    let Ok(services) = declared(&mut client.apart(), "", true).await else { return false };
+    let pools = services.iter().flat_map(|service| &service.pools);
+    pools.filter_map(|pool| pool.region.as_ref()).all(|region| region.as_str() == member.region)
 }
 
 /// A member whose own configuration names another region than the one it was added for.
