@@ -63,6 +63,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     let (zones, left_out) = zone::serve(&client, &seen.members, &host.name, &glue).await?;
     let late = await_member(&client, &host.region, &host.name).await;
     files.finish()?;
+    third_region(&seen, &host.region).iter().for_each(|text| progress(text));
     let lost_regions = super::restore::region(&args.restore, &files, &host, &seen, session).await?;
 
     let voters = seen.members.iter().filter(|member| member.voter).count();
@@ -275,4 +276,16 @@ fn is_vote_forbidden(seen: &pb::GetClusterResponse, name: &str) -> bool {
     }
     let own = seen.members.iter().find(|member| member.name == name);
     own.is_some_and(|own| membership.forbids_vote(AgentId(own.id), seen.logic_version))
+}
+
+/// Tells the first host of a third region what its join means for evacuations.
+fn third_region(seen: &pb::GetClusterResponse, region: &str) -> Option<String> {
+    let regions = || seen.members.iter().map(|member| member.region.as_str());
+    let is_first = regions().filter(|other| *other == region).count() == 1;
+    let is_third = regions().collect::<std::collections::BTreeSet<_>>().len() == 3;
+    (is_first && is_third && seen.settings.as_ref()?.evacuate_by_others).then(|| {
+        "the setting evacuate_by_others is on: a plan evacuates a region automatically only if \
+         the other regions see it down, which needs a plan in the global group"
+            .to_owned()
+    })
 }
