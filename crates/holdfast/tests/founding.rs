@@ -152,12 +152,17 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     assert!(!ns2.path("ca.key").exists(), "a refusal leaves no key");
     drop(lost);
 
-    let _first = ns2.set_up(RESTORE);
+    let first = ns2.set_up(RESTORE);
     assert!(text(&ns2.configure(RESTORE)).contains("region eu is not restored yet"));
     let ns3 = Host::new(&sandbox, "ns3", "eu");
-    let _second = ns3.set_up("join --token-file ns2/join.token --restore saved");
+    let second = ns3.set_up("join --token-file ns2/join.token --restore saved");
     let old_operator = Host { api: ns3.api, ..ns1 };
     old_operator.succeeds("get service shop --in eu");
     old_operator.succeeds("apply -f more.yaml");
     old_operator.succeeds("audit verify");
+
+    drop((first, second));
+    fs::remove_dir_all(ns2.path("data")).expect("it exists");
+    let _wiped = ns2.start();
+    refused(&ns2.configure(RESTORE), "has lost its data");
 }

@@ -20,7 +20,8 @@ use holdfast_backup::Series;
 use holdfast_state::{Snapshot, State};
 use holdfast_types::logic_version::BACKUP_RESTORE;
 use holdfast_wire::pb::v1 as pb;
-use tokio::time::Instant;
+use tokio::net::TcpStream;
+use tokio::time::{Instant, timeout};
 
 use self::report::Ending;
 use self::stage::Offer;
@@ -183,12 +184,18 @@ async fn check_certificates(client: &Client, state: &State) -> Result<(), Failur
 pub(crate) async fn check_lost(client: &Client, state: &State) -> Result<(), Failure> {
     let asked = state.snapshot().membership.members.values().map(|old| async move {
         let there = client.apart().only(&old.api_address, PATIENCE).ok()?;
-        let seen = cluster_of(&there, false).await.ok()?.value;
-        (!seen.members.is_empty()).then_some(old)
+        let may_have_data = match cluster_of(&there, false).await {
+            Ok(seen) => !seen.value.members.is_empty(),
+            // It may only have refused this client's certificate.
+            Err(_) => {
+                matches!(timeout(PATIENCE, TcpStream::connect(&old.api_address)).await, Ok(Ok(_)))
+            }
+        };
+        may_have_data.then_some(old)
     });
     let Some(living) = join_all(asked).await.into_iter().flatten().next() else { return Ok(()) };
     let message = format!(
-        "{} ({}) still runs with the cluster's data, which a restore would discard",
+        "{} ({}) still runs, and a restore would discard its data",
         living.name, living.api_address
     );
     Err(Failure::new(Exit::Blocked, message).next(

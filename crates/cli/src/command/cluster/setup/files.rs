@@ -31,6 +31,10 @@ pub(super) const ADMINS: &str = "admins";
 const OPERATOR: [&str; 2] = ["operator.pem", "operator.key"];
 /// Exists from before the first file until the command has finished.
 const UNFINISHED: &str = "unfinished";
+/// Content of that file if `keep-offline` is the operator's own copy, which must never be deleted.
+const RESTORING: &str = "`holdfast init --restore` has not finished; repeat it.\n";
+/// The agent writes this once it is in a cluster.
+pub(super) const MEMBERS: &str = "tls/members";
 const OWN: [&str; 10] = [
     CONTEXT,
     CA,
@@ -111,7 +115,9 @@ impl<'a> Files<'a> {
             return Err(refused(format!("{data} holds the data of an agent")));
         }
         let mut own = OWN.iter().filter(|name| !supplied.contains(name));
-        match own.find(|name| !self.is_unfinished() && self.path(name).exists()) {
+        let was_restoring = self.read(UNFINISHED).is_some_and(|text| text == RESTORING);
+        let is_leftover = |name: &str| self.is_unfinished() && !(was_restoring && name == OFFLINE);
+        match own.find(|name| !is_leftover(name) && self.path(name).exists()) {
             Some(name) => Err(refused(format!("{dir}/{name} belongs to an earlier setup"))),
             None => Ok(None),
         }
@@ -130,7 +136,10 @@ impl<'a> Files<'a> {
     /// Marks the files as this command's, and removes those of an interrupted run except `keep`.
     pub(super) fn begin(&self, keep: &[&str]) -> Result<(), Failure> {
         let marker = self.path(UNFINISHED);
-        let text = "`holdfast init` or `holdfast join` has not finished; repeat it.\n";
+        let text = match keep.contains(&OFFLINE) {
+            true => RESTORING,
+            false => "`holdfast init` or `holdfast join` has not finished; repeat it.\n",
+        };
         holdfast_host::replace_files(&[(&marker, text, CERT_MODE)])
             .map_err(|error| unwritable(&self.args.dir, &error))?;
         let mut stale = OWN.iter().filter(|name| !keep.contains(name));

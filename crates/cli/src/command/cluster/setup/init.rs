@@ -55,8 +55,8 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     super::restore::check_finished(&files, &config)?;
     let data_dir = data_dir(args, &config);
     let permit = data_dir.join(PERMIT);
-    // The token is written once the cluster exists.
-    if files.is_unfinished() && !files.path(files::TOKEN).exists() {
+    let was_founded = [files::TOKEN, files::MEMBERS].iter().any(|name| files.path(name).exists());
+    if files.is_unfinished() && !was_founded {
         files::create_dir(&data_dir, 0o700)?;
         put(&[(&permit, "", CERT_MODE)])?;
     }

@@ -12,6 +12,7 @@ use holdfast_state::access::rbac::Ask;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_state::{Actor, ActorKind, State};
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::tls::CertificateFacts;
 use toml::Table;
 
 use super::files::{self, ADMINS, Files, set};
@@ -48,13 +49,15 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
         None => create(&files, &keys, &global.state, session, check).await?,
     };
     let host = Host::configured(&config, &args.host)?;
-    let is_ready = |seen: &pb::GetClusterResponse| seen.quorum || awaits_data(seen);
+    let is_ready =
+        |seen: &pb::GetClusterResponse| seen.quorum || awaits_data(seen) && files.is_unfinished();
     let seen = super::start(&files, &host.api.to_string(), session, is_ready).await?;
     let options = restore::Args::from(&args.restore);
     let client = || super::client(&files, session);
-    // The directory may have received the restored cluster's own backups since an earlier run.
-    if awaits_data(&seen) || global.series.newest().generation != seen.generation {
+    if awaits_data(&seen) {
         session.out.aside(&restore::whole(&options, global, client()?, None).await?);
+    } else {
+        progress("the cluster was restored before, and keeps its data");
     }
     regions::restore::run(&client()?, None, &backups, &options, session).await?;
 
@@ -121,6 +124,7 @@ async fn create(
     check: CheckConfig,
 ) -> Result<Table, Failure> {
     let host = Host::detect(files.args)?;
+    check_authority(state, keys)?;
     check_permissions(state, &host)?;
     // The operator may have put the only copy of the keys there.
     files.begin(&[files::OFFLINE])?;
@@ -134,6 +138,25 @@ async fn create(
     let id = state.snapshot().membership.unused();
     set(&mut config, "node", "id", i64::try_from(id).map_err(failed)?);
     files.commit(config, &host, check)
+}
+
+/// Errors: the cluster had moved to a later CA. Keys that are newer than the backup are accepted.
+fn check_authority(state: &State, keys: &ClusterKeys) -> Result<(), Failure> {
+    let trusted = CertificateFacts::all_in(keys.trusted.as_bytes(), files::CA).map_err(failed)?;
+    let ends = keys.authority.facts().map_err(failed)?.ends;
+    let used = state.snapshot().credentials.certificates.values();
+    let Some(newest) = used.max_by_key(|one| (one.issued_at, one.first_used)) else {
+        return Ok(());
+    };
+    let is_trusted = trusted.iter().any(|ca| ca.fingerprint.to_string() == newest.root);
+    if is_trusted || newest.ca_expires_at < ends {
+        return Ok(());
+    }
+    let message = format!("the CA in --keys is outdated: {} uses a later one", newest.holder);
+    Err(Failure::error(message).next(
+        "put the current ca.pem and ca.key there; if they are lost, create a CA with `holdfast ca \
+         init`, and issue every client a new certificate",
+    ))
 }
 
 /// Errors: the backup's bindings would not let this host's operator add the other hosts.
