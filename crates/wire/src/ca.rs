@@ -257,6 +257,11 @@ impl Authority {
             params.not_after =
                 rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(ends.0 / 1000);
         }
+        let is_short = terms.lifetime < terms::USUAL_LIFETIME || expires == ends;
+        if terms.temporary || is_short && subject.role != CertificateRole::Agent {
+            let mark = if terms.temporary { terms::NOT_RENEWABLE } else { terms::RENEWABLE };
+            params.distinguished_name.push(DnType::from_oid(&terms::DESCRIPTION), mark);
+        }
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages =
             vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
@@ -354,9 +359,6 @@ fn parameters(
     params.serial_number = Some(serial()?);
     params.distinguished_name = rcgen::DistinguishedName::new();
     params.distinguished_name.push(DnType::CommonName, name);
-    if terms.temporary {
-        params.distinguished_name.push(DnType::from_oid(&terms::DESCRIPTION), terms::NOT_RENEWABLE);
-    }
     Ok((params, Timestamp(ends.as_secs() * 1000)))
 }
 

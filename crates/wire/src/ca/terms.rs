@@ -13,6 +13,10 @@ use crate::tls::CertificateFacts;
 pub(super) const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
 /// The description of a temporary certificate.
 pub(super) const NOT_RENEWABLE: &str = "not renewable";
+/// The description of a short-lived certificate that is not temporary.
+pub(super) const RENEWABLE: &str = "renewable";
+/// Earlier releases had no descriptions, and a lifetime below this was the way to limit access.
+pub(super) const USUAL_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// What precedes the host in the name of the administrator that `init` and `join` create.
 pub const OPERATOR_PREFIX: &str = "operator@";
 
@@ -38,9 +42,17 @@ impl Terms {
     pub fn of(certificate: &CertificateFacts) -> Self {
         let span = Duration::from_millis(certificate.ends.0.saturating_sub(certificate.begins.0));
         let lifetime = if span > BACKDATED { span - BACKDATED } else { span };
-        let temporary = X509Certificate::from_der(certificate.der()).is_ok_and(|(_, parsed)| {
-            parsed.subject().iter_attributes().any(|one| one.as_str().ok() == Some(NOT_RENEWABLE))
-        });
+        let is_marked = |mark| {
+            X509Certificate::from_der(certificate.der()).is_ok_and(|(_, parsed)| {
+                parsed.subject().iter_attributes().any(|one| {
+                    one.as_str().ok() == Some(mark)
+                        && one.attr_type().iter().is_some_and(|arcs| arcs.eq(DESCRIPTION))
+                })
+            })
+        };
+        let is_agent = certificate.identity.as_ref().is_some_and(|it| it.kind == ActorKind::Agent);
+        let is_short = !is_agent && lifetime < USUAL_LIFETIME;
+        let temporary = is_marked(NOT_RENEWABLE) || is_short && !is_marked(RENEWABLE);
         Self { lifetime: lifetime.min(DAY * MAX_VALIDITY_DAYS), temporary }
     }
 }
@@ -70,5 +82,23 @@ impl CertificateFacts {
     /// Whether this CA comes before another in a bundle. A rotation appends the new CA.
     pub fn precedes(&self, other: &Self, bundle: &[Self]) -> bool {
         bundle.iter().skip_while(|one| *one != self).skip(1).any(|one| one == other)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ca::{parameters, uri};
+
+    #[test]
+    fn a_short_certificate_of_an_earlier_release_is_temporary() {
+        for (days, is_renewable) in [(7, false), (365, true)] {
+            let terms = Terms::days(days).unwrap();
+            let (mut unmarked, _) = parameters("db", Timestamp(1_795_000_000_000), terms).unwrap();
+            unmarked.subject_alt_names.push(uri("spiffe://c/workload/db".to_owned()).unwrap());
+            let signed = unmarked.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();
+            let certificate = CertificateFacts::of(signed.der()).unwrap();
+            assert_eq!(certificate.is_renewable_by_client(), is_renewable, "{days} days");
+        }
     }
 }
