@@ -4,7 +4,7 @@
 //! reads the files, so that no request waits for a disk. Files that cannot be used change nothing.
 //!
 //! A renewal replaces one file at a time, and each step leaves a usable set. The replacement of a
-//! read-only file goes to the [`Store`], and applies for as long as that file keeps its content.
+//! read-only file or a CA file goes to the [`Store`], and applies while that file is unchanged.
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -104,7 +104,9 @@ impl Following {
         texts.check(crate::now()).map_err(unusable)?;
         let configured = read(file);
         let name = replacement_name(&configured);
-        let is_protected = pem::holds_key(&configured) || !has_write_permission(file);
+        // An agent or another program may share the CA file, and must not inherit this trust.
+        let is_protected =
+            part == Part::Authorities || pem::holds_key(&configured) || !has_write_permission(file);
         if is_protected || holdfast_host::replace_files(&[(file, text, 0o644)]).is_err() {
             self.store.write(&name, text);
         }
