@@ -363,6 +363,7 @@ impl Client {
         what: &str,
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
         was_open: bool,
+        on_pass_over: &dyn Fn(String),
     ) -> Result<Answer<()>, Failure> {
         let mut passed = Passed::default();
         let mut untried = VecDeque::from(addresses);
@@ -404,6 +405,7 @@ impl Client {
                 return Err(failure.tried(passed.tried));
             }
             passed.add(&address, status, limit, speaks_tls);
+            on_pass_over(address);
         }
     }
 

@@ -3,6 +3,7 @@
 //! A discovered agent takes no time from a configured one, and gets no request before it has named
 //! the right cluster.
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError};
@@ -100,7 +101,7 @@ impl Client {
     /// Asks every agent once.
     ///
     /// A client in a hurry holds a lease, and repeats a failed call at once. Silent discovered agents
-    /// must not put that off, so it keeps trying the configured ones meanwhile.
+    /// must not put that off, so it meanwhile retries the configured ones that have failed.
     pub(super) async fn ask_all<'a>(
         &self,
         what: &str,
@@ -108,15 +109,20 @@ impl Client {
         was_open: bool,
     ) -> Result<Answer<()>, Failure> {
         let order = self.order();
-        let configured: Vec<String> =
-            order.iter().filter(|one| self.is_configured(one)).cloned().collect();
-        if self.patience == Duration::MAX || configured.len() == order.len() {
-            return self.ask_in_turn(order, what, attempt, was_open).await;
+        if self.patience == Duration::MAX || order.iter().all(|one| self.is_configured(one)) {
+            return self.ask_in_turn(order, what, attempt, was_open, &drop).await;
         }
+        let failed = RefCell::new(Vec::new());
+        let requeue = |address: String| {
+            if self.is_configured(&address) {
+                failed.borrow_mut().push(address);
+            }
+        };
         let retries = Box::pin(async {
             loop {
                 tokio::time::sleep(HEAD_START).await;
-                if let Ok(answer) = self.ask_in_turn(configured.clone(), what, attempt, true).await
+                if let Ok(answer) =
+                    self.ask_in_turn(failed.take(), what, attempt, true, &requeue).await
                 {
                     return answer;
                 }
@@ -124,7 +130,7 @@ impl Client {
         });
         tokio::select! {
             biased;
-            answer = self.ask_in_turn(order, what, attempt, was_open) => answer,
+            answer = self.ask_in_turn(order, what, attempt, was_open, &requeue) => answer,
             answer = retries => Ok(answer),
         }
     }
