@@ -12,6 +12,9 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 
 use holdfast_types::hash::Hash;
 
+/// How the names of the documents with members start.
+pub const MEMBERS: &str = "members";
+
 /// Texts by their names.
 pub type Documents = BTreeMap<String, String>;
 

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use data_encoding::HEXLOWER;
-use holdfast_client::store::{Documents, Store};
+use holdfast_client::store::{Documents, MEMBERS, Store};
 use k8s_openapi::api::coordination::v1::Lease;
 use ring::hmac;
 
@@ -24,7 +24,7 @@ impl SavedState {
         Self { key_file: key_file.to_owned(), store: Store::default() }
     }
 
-    /// Returns the store, with the documents of the Lease if they were saved under the same key.
+    /// Returns the store, with the documents of the Lease that can be trusted.
     pub(crate) fn restore(&self, lease: &Lease) -> Store {
         *self.store.memory() = self.verified(lease).unwrap_or_default();
         self.store.clone()
@@ -41,8 +41,14 @@ impl SavedState {
 
     fn verified(&self, lease: &Lease) -> Option<Documents> {
         let (tag, json) = lease.metadata.annotations.as_ref()?.get(ANNOTATION)?.split_once(' ')?;
-        hmac::verify(&self.key()?, json.as_bytes(), &HEXLOWER.decode(tag.as_bytes()).ok()?).ok()?;
-        serde_json::from_str(json).ok()
+        let mut documents: Documents = serde_json::from_str(json).ok()?;
+        let tag = HEXLOWER.decode(tag.as_bytes()).unwrap_or_default();
+        if hmac::verify(&self.key()?, json.as_bytes(), &tag).is_err() {
+            tracing::info!("the Lease was saved under another key; restoring only the members");
+            // TLS verifies these.
+            documents.retain(|name, _| name.starts_with(MEMBERS));
+        }
+        Some(documents)
     }
 
     /// Reads the key each time, because the Secret can change.
@@ -56,17 +62,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_pod_restores_the_state_unless_it_was_edited() {
+    fn the_next_pod_restores_only_the_members_from_an_edited_state() {
         let key = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(key.path(), "a key").unwrap();
         let mut lease = Lease::default();
         let first = SavedState::new(key.path());
         first.restore(&lease).memory().insert("members".into(), "ns4".into());
+        first.store.memory().insert("renewed".into(), "a CA".into());
         first.save(&mut lease);
-        assert_eq!(SavedState::new(key.path()).restore(&lease).memory()["members"], "ns4");
+        assert_eq!(SavedState::new(key.path()).restore(&lease).memory()["renewed"], "a CA");
 
         let saved = lease.metadata.annotations.as_mut().unwrap().get_mut(ANNOTATION).unwrap();
-        *saved = saved.replace("ns4", "ns5");
-        assert!(SavedState::new(key.path()).restore(&lease).memory().is_empty());
+        *saved = saved.replace("a CA", "another CA");
+        assert!(SavedState::new(key.path()).restore(&lease).memory().keys().eq([MEMBERS]));
     }
 }

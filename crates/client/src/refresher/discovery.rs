@@ -17,7 +17,7 @@ use super::{Round, Settings};
 use crate::connection::{Connection, MAX_MEMBERS};
 use crate::failure::Failure;
 use crate::roster::{Roster, SharedRoster};
-use crate::store::{Store, document_name};
+use crate::store::{MEMBERS, Store, document_name};
 use crate::{Client, Member};
 
 /// How long an address may take to show that it leads to a member.
@@ -130,7 +130,7 @@ impl Discovery {
     ) -> Self {
         let material = connection.security.material();
         let cluster = material.and_then(|it| it.identity().cluster.clone()).unwrap_or_default();
-        let name = document_name("members", &format!("{cluster} {}", connection.members.join(",")));
+        let name = document_name(MEMBERS, &format!("{cluster} {}", connection.members.join(",")));
         let stored = settings.store.read(&name).and_then(|text| serde_json::from_str(&text).ok());
         let mut known: Known = stored.unwrap_or_default();
         if !fingerprints(connection).iter().any(|one| known.authorities.contains(one)) {
