@@ -27,6 +27,8 @@ use crate::store::Store;
 const INTERVAL: Duration = Duration::from_secs(5);
 /// The pause after the agents have refused the credentials.
 const DENIED_INTERVAL: Duration = Duration::from_secs(60);
+/// The number of failed rounds in a row after which discovery is reported as stuck.
+const STUCK_AFTER: u64 = 12;
 /// The time limit of one call.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a finished command waits to hear whether anything has changed.
@@ -143,12 +145,20 @@ impl Worker {
         let client = client.in_background(Arc::clone(&self.roster));
         let mut round = Round { client, is_first: true, progress };
         let mut was_stored = true;
+        let mut failures = 0;
         loop {
             if has_token {
                 // Only the program's own requests refresh a login.
                 self.roster.answers.notified().await;
             }
-            let is_denied = self.refresh(&round).await.is_err_and(|it| it.exit() == Exit::Denied);
+            let outcome = self.refresh(&round).await;
+            failures = if outcome.is_ok() { 0 } else { failures + 1 };
+            if let Err(failure) = &outcome
+                && failures == STUCK_AFTER
+            {
+                (self.settings.report)(&format!("warning: {}", failure.message()));
+            }
+            let is_denied = outcome.is_err_and(|it| it.exit() == Exit::Denied);
             if let Err(TrySendError::Disconnected(_)) =
                 round.progress.try_send(Progress::FinishedRound)
             {

@@ -13,17 +13,21 @@ use holdfast_wire::pb::v1::GetClusterResponse as Report;
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 
-use super::{Round, Settings};
+use super::{INTERVAL, Round, Settings};
 use crate::connection::{Connection, MAX_MEMBERS};
 use crate::failure::Failure;
 use crate::roster::{Roster, SharedRoster};
 use crate::store::{MEMBERS, Store, document_name};
 use crate::{Client, Member};
 
-/// How long an address may take to show that it leads to a member.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a short command gives an address to show that it leads to a member.
+const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long short commands rely on the last probes while the membership stays the same.
 const PROBES_LAST: Duration = Duration::from_secs(600);
+
+/// Why a list of members is rejected.
+const NOT_CURRENT: &str = "the agent has no quorum, or is not of the cluster that this client \
+    knows; if the cluster was created again, delete the client's state and restart it";
 
 /// The stored result of discovery.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -160,7 +164,7 @@ impl Discovery {
             let response = client.describe(channel).await?;
             match self.known.is_current(response.get_ref()) {
                 true => Ok(response),
-                false => Err(Status::unavailable("its list of members is not current")),
+                false => Err(Status::unavailable(NOT_CURRENT)),
             }
         });
         let report = asked.await?.value;
@@ -173,7 +177,13 @@ impl Discovery {
             return Ok(());
         }
         round.found_change();
-        let probes = join_all(in_doubt.into_iter().map(|address| probe(&client, address))).await;
+        let limit = if round.is_first {
+            client.within(FIRST_PROBE_TIMEOUT)
+        } else {
+            client.within(INTERVAL / 2)
+        };
+        let probes =
+            join_all(in_doubt.into_iter().map(|address| probe(&client, address, limit))).await;
         let before = self.known.clone();
         if !self.known.adopt(configured, &report, &probes.into_iter().flatten().collect()) {
             client.pass_over();
@@ -190,10 +200,10 @@ impl Discovery {
     }
 }
 
-async fn probe(client: &Client, address: String) -> Option<(String, Report)> {
+async fn probe(client: &Client, address: String, limit: Duration) -> Option<(String, Report)> {
     let security = client.connection().only(&address).ok()?.security;
     let channel = Member::new(&address, &security).ok()?.channel(&security);
-    let response = tokio::time::timeout(client.within(PROBE_TIMEOUT), client.describe(channel));
+    let response = tokio::time::timeout(limit, client.describe(channel));
     Some((address, response.await.ok()?.ok()?.into_inner()))
 }
 
