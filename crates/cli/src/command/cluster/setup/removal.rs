@@ -23,13 +23,20 @@ pub(super) async fn check(
 ) -> Result<(), Failure> {
     let id = config.get("node").and_then(|node| node.get("id")?.as_integer());
     let Some(id) = id.and_then(|id| u64::try_from(id).ok()) else { return Ok(()) };
-    // The operator's certificate outlives a removal, and can be revoked without one.
-    let options = Options {
+    let operator = Options {
         endpoint: token.addresses.iter().map(ToString::to_string).collect(),
-        cert: Some(files.path(files::AGENT_CERT)),
-        key: Some(files.path(files::AGENT_KEY)),
         timeout: Some(PATIENCE),
         ..super::options(files, session)
+    };
+    // Until it is a member, an agent that reuses a lost host's name is refused like that host.
+    if files.is_unfinished() && is_joining(operator.clone(), id).await.unwrap_or(false) {
+        return Ok(());
+    }
+    // The operator's certificate outlives a removal, and can be revoked without one.
+    let options = Options {
+        cert: Some(files.path(files::AGENT_CERT)),
+        key: Some(files.path(files::AGENT_KEY)),
+        ..operator
     };
     let is_refused = |failure: Failure| {
         let mut texts = failure.problems().chain([failure.message()]);
@@ -43,6 +50,14 @@ pub(super) async fn check(
         "this host has the files of an agent that was removed or revoked, or whose join was cancelled",
     )
     .next(files.reset_advice("join again")))
+}
+
+/// Whether a token with this id is open.
+async fn is_joining(options: Options, id: u64) -> Result<bool, Failure> {
+    let client = Session::new(options).client()?;
+    let message = pb::GetCredentialsRequest {};
+    let known = rpc!(client.call("read the tokens"), credentials.get_credentials(message)).await?;
+    Ok(known.tokens.iter().any(|token| token.id == id))
 }
 
 /// Whether the leader knows neither an open token nor a member with this id.
