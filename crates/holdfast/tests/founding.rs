@@ -139,6 +139,7 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     for line in [
         "backup create saved/older.backup",
         "apply -f all.yaml",
+        "zone dnssec enable c.test",
         "region add eu",
         "zone move c.test --to eu",
         "backup create saved/global.backup --in global",
@@ -159,6 +160,7 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     let old_operator = Host { api: ns3.api, ..ns1 };
     old_operator.succeeds("get service shop --in eu");
     old_operator.succeeds("apply -f more.yaml");
+    old_operator.shows("cluster status --in eu", " READY ");
     old_operator.succeeds("audit verify");
 
     drop((first, second));

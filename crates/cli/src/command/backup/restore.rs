@@ -295,6 +295,10 @@ fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
     if survey.members.is_empty() {
         return waits("the agents have not formed a cluster".to_owned());
     }
+    // Without a cluster, the host of `init` restores alone. It has the lowest id.
+    if least == 0 && survey.members.iter().all(|one| one.answer.as_ref().is_ok_and(awaits_data)) {
+        return Ok(vec![survey.members[0].listed.clone()]);
+    }
     for member in &survey.members {
         let name = &member.listed.name;
         match &member.answer {
@@ -302,7 +306,6 @@ fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
             Ok(seen) if seen.generation != generation => {
                 return waits(format!("{name} is not on the cluster's generation"));
             }
-            Ok(seen) if least == 0 && survey.members.len() == 1 && awaits_data(seen) => {}
             Ok(seen) if !seen.quorum || seen.leader == 0 => {
                 return waits(format!("{name} has no quorum"));
             }

@@ -11,6 +11,7 @@ use holdfast_state::access::credentials::ReusableToken;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_state::{Actor, ActorKind, State};
+use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::CertificateFacts;
 use toml::Table;
@@ -73,7 +74,12 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
     let pending = regions::restore::pending(&client).await?;
     files.finish()?;
     let page = init::page(&files, cluster, &host, token.as_ref(), &zones);
-    session.finish(&page.warnings(left_out).warnings(pending))
+    session.finish(
+        &page
+            .warnings(left_out)
+            .warnings(declared_name_servers(&zones, &global.state))
+            .warnings(pending),
+    )
 }
 
 /// Restores the group of a joined host's region, if asked to. Returns warnings about lost groups.
@@ -194,6 +200,21 @@ pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Fa
             .next("repeat `holdfast init --restore`"));
     }
     Ok(())
+}
+
+/// Warns of zones that list their name servers, and so still name the lost hosts.
+fn declared_name_servers(zones: &[Zone], state: &State) -> Vec<String> {
+    let is_declared = |zone: &&Zone| {
+        state.snapshot().zones.get(&zone.name).is_some_and(|old| !old.zone.follows_members())
+    };
+    let warning = |zone: &Zone| {
+        format!(
+            "zone {0} still lists the lost hosts; after the joins, run: holdfast zone name-servers \
+             {0} --follow-members",
+            zone.name
+        )
+    };
+    zones.iter().filter(is_declared).map(warning).collect()
 }
 
 /// The number of joins that give the cluster its former size.
