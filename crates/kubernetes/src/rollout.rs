@@ -11,7 +11,7 @@ mod strategy;
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use futures_util::future::try_join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
@@ -58,11 +58,19 @@ pub(crate) async fn run(options: &RolloutOptions) -> Result<()> {
             }
             Progress::Waiting(_) | Progress::Reconfiguring => {}
         }
-        ensure!(
-            last_restart.elapsed() < options.wait,
-            "the rollout stopped: {obstacle}; correct that and upgrade again, or roll back"
-        );
+        if last_restart.elapsed() >= options.wait {
+            hold(&sets, &options.statefulset).await;
+            bail!("the rollout stopped: {obstacle}; correct that and upgrade again, or roll back");
+        }
         sleep(INTERVAL).await;
+    }
+}
+
+/// Keeps an abandoned template from reaching pods that are lost later.
+async fn hold(sets: &Api<StatefulSet>, name: &str) {
+    let attempt = async { Strategy::Hold.apply(sets, &sets.get(name).await?).await };
+    if let Err(error) = timeout(PATIENCE, attempt).await.context("no response").and_then(|it| it) {
+        tracing::warn!("cannot restore the partition, so lost pods may be upgraded: {error:#}");
     }
 }
 

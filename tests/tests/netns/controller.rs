@@ -280,7 +280,8 @@ fn the_chart_installs_restricted_pods_that_equal_the_plain_manifests() -> Result
     let objects = |source: &str| {
         k8s.does(&format!(
             "{source} | kubectl create --dry-run=client -o json -f - | jq -sS 'map(del(.data, .metadata.annotations,
-               .spec.template.metadata.annotations, .spec.loadBalancerIP)
+               .spec.template.metadata.annotations, .spec.loadBalancerIP,
+               (.spec.template.spec.volumes[]? | select(.name == \"configuration\")))
                | select(.metadata.name != \"holdfast-check\")) | sort_by(.kind, .metadata.name)'"
         ))
     };

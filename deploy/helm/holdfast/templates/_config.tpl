@@ -76,3 +76,11 @@ telemetry:
   {{- toRawJson . }}
 {{- end }}
 {{- end }}
+
+{{/* A pod carries its configuration in an annotation, so an upgrade changes it only by replacing the pod. */}}
+{{- define "holdfast.configVolume" -}}
+- name: configuration
+  downwardAPI:
+    items:
+      - { path: holdfast.toml, fieldRef: { fieldPath: "metadata.annotations['holdfast.internal/config']" } }
+{{- end }}

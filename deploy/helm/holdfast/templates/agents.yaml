@@ -10,12 +10,20 @@
 {{- $spread := include "holdfast.spread" . | fromYaml }}
 {{- range $kind, $rules := $agents.affinity }}{{ $_ := set $spread.affinity $kind $rules }}{{ end }}
 {{- $scheduling := merge (omit $agents "affinity") $spread }}
+{{- /* Only pods of chart 0.2 mount the ConfigMap. It keeps their configuration while one of them is left. */}}
+{{- $copy := $config }}
+{{- range until $running }}
+{{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "holdfast-%d" .) }}
+{{- if and $pod (not (dig "metadata" "annotations" "holdfast.internal/config" "" $pod)) }}
+{{- $copy = lookup "v1" "ConfigMap" $.Release.Namespace "holdfast" | dig "data" "holdfast.toml" $config | trim }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: holdfast, namespace: {{ quote .Release.Namespace }} }
 data:
   holdfast.toml: |
-    {{- nindent 4 $config }}
+    {{- nindent 4 $copy }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -34,7 +42,7 @@ spec:
   template:
     metadata:
       labels: {{ merge (dict "app.kubernetes.io/name" "holdfast") ($agents.podLabels | default dict) | toJson }}
-      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) ($agents.podAnnotations | default dict) | toJson }}
+      annotations: {{ merge (dict "holdfast.internal/config" $config) ($agents.podAnnotations | default dict) | toJson }}
     spec:
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 30
@@ -70,7 +78,7 @@ spec:
             - { name: keys, mountPath: /etc/holdfast-keys, readOnly: true }
             - { name: scratch, mountPath: /tmp }
       volumes:
-        - { name: configuration, configMap: { name: holdfast } }
+        {{- include "holdfast.configVolume" . | nindent 8 }}
         - { name: keys, secret: { secretName: {{ quote $agents.secret }}, defaultMode: 288 } }
         - { name: scratch, emptyDir: {} }
   volumeClaimTemplates:

@@ -33,7 +33,7 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: Role, name: holdfast-rollo
 subjects:
   - { kind: ServiceAccount, name: holdfast-rollout, namespace: {{ quote .Release.Namespace }} }
 ---
-# Any agent that restarts reads the new ConfigMap, so an invalid configuration must never get there.
+# Refuses a missing image or an invalid configuration before it costs an agent.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -73,10 +73,7 @@ spec:
       volumes:
         - { name: data, emptyDir: {} }
         - { name: scratch, emptyDir: {} }
-        - name: configuration
-          downwardAPI:
-            items:
-              - { path: holdfast.toml, fieldRef: { fieldPath: "metadata.annotations['holdfast.internal/config']" } }
+        {{- include "holdfast.configVolume" . | nindent 8 }}
         - { name: keys, secret: { secretName: {{ quote $agents.secret }}, defaultMode: 288 } }
 ---
 apiVersion: batch/v1

@@ -47,19 +47,28 @@ fn a_failed_check_changes_nothing(k8s: &Kubernetes<'_>) -> Result<()> {
     Ok(())
 }
 
-fn failures_pause_the_rollout(k8s: &Kubernetes<'_>) -> Result<()> {
-    leads_to(k8s, "report 0 False; upgrade --no-hooks --set image.tag=b; sleep 3", "a a a")?;
+fn helm_alone_changes_no_agent(k8s: &Kubernetes<'_>) -> Result<()> {
+    let config = "kubectl get configmap holdfast -o jsonpath={.data}";
+    let before = shell(k8s, config)?;
+    shell(k8s, "report 0 False; upgrade --no-hooks --set image.tag=b,agents.config.dns.threads=2")?;
+    leads_to(k8s, "sleep 3; report 0 True", "a a a")?;
+    assert_eq!(shell(k8s, config)?, before);
+    Ok(())
+}
 
+fn an_interrupted_rollout_leaves_the_old_template(k8s: &Kubernetes<'_>) -> Result<()> {
     // A second disruption budget makes Kubernetes refuse the eviction.
-    shell(
-        k8s,
-        "report 0 True; kubectl create pdb drain --selector=apps.kubernetes.io/pod-index=2",
-    )?;
+    shell(k8s, "kubectl create pdb all --min-available=3 --selector=app.kubernetes.io/name")?;
     let mut rollout = k8s.start_rollout()?;
     waits_because(&rollout, "cannot restart holdfast-2")?;
     rollout.kill9()?;
-    leads_to(k8s, "upgrade --no-hooks; kubectl delete pdb drain", "a a a")?;
+    shell(k8s, "upgrade --no-hooks --set agents.rollout.wait=3s")?;
+    ensure!(!k8s.start_rollout()?.ended(LIMIT)?.success());
+    leads_to(k8s, "kubectl delete pdb/all pod/holdfast-1", "a a a")?;
+    shell(k8s, "report 1 True; upgrade --no-hooks --set agents.rollout.wait=15m").map(drop)
+}
 
+fn failures_pause_the_rollout(k8s: &Kubernetes<'_>) -> Result<()> {
     let mut rollout = k8s.start_rollout()?;
     waits_because(&rollout, "holdfast-2 is not running")?;
     leads_to(k8s, "kubectl delete pod holdfast-0", "a a b")?;
@@ -117,6 +126,8 @@ fn upgrade_the_released_chart(server_side: bool) -> Result<()> {
     shell(&k8s, "for n in 0 1 2; do report $n True; done")?;
 
     a_failed_check_changes_nothing(&k8s)?;
+    helm_alone_changes_no_agent(&k8s)?;
+    an_interrupted_rollout_leaves_the_old_template(&k8s)?;
     failures_pause_the_rollout(&k8s)?;
     a_broken_image_costs_one_agent_until_the_rollback(&k8s)?;
     an_upgrade_repairs_agents_that_all_crash(&k8s)?;

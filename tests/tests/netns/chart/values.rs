@@ -97,7 +97,14 @@ agents:
         assert_eq!(current[part], released[part]);
     }
     let agents = "StatefulSet/holdfast";
-    assert_eq!(template(&current, agents)["spec"], template(&released, agents)["spec"]);
+    for field in ["containers", "affinity", "topologySpreadConstraints", "securityContext"] {
+        let [new, old] = [&current, &released].map(|it| &template(it, agents)["spec"][field]);
+        assert_eq!(new, old);
+    }
+    let carried =
+        &template(&current, agents)["metadata"]["annotations"]["holdfast.internal/config"];
+    let copy = &current["ConfigMap/holdfast"]["data"]["holdfast.toml"];
+    assert_eq!(carried.as_str(), copy.as_str().map(str::trim));
     let image = &template(&current, "Job/holdfast-rollout")["spec"]["containers"][0]["image"];
     assert_eq!(image, concat!("registry.example.com/holdfast:", env!("CARGO_PKG_VERSION")));
     let check = &template(&current, "Job/holdfast-check")["spec"]["containers"][0]["args"];
