@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use holdfast_state::Command;
 use holdfast_state::access::credentials::{
     CredentialChange, Invitation, JoinToken, ReusableToken, Revocation, canonical_serial,
 };
 use holdfast_state::access::revocation_list::RevocationList;
+use holdfast_state::{Command, View};
 use holdfast_types::hash::Hash;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -49,7 +49,7 @@ impl CredentialService for Handler {
     ) -> Result<Response<pb::RevokeCertificatesResponse>, Status> {
         let own = certificate_of(&request);
         let call = Call::of(request)?;
-        let command = revocation(&call.body, own.as_ref());
+        let command = revocation(&call.body, own.as_ref(), &self.0.latest());
         let done = self.0.change(&call, &call.body.request_id, command).await?;
         let (index, (_, changed)) = (done.index, done.stored());
         Ok(at(index, pb::RevokeCertificatesResponse { index, changed }))
@@ -161,6 +161,7 @@ fn open(token: &JoinToken) -> pb::OpenToken {
 fn revocation(
     body: &pb::RevokeCertificatesRequest,
     own: Option<&CertificateFacts>,
+    view: &View,
 ) -> Result<Command, Refusal> {
     let read = |one: &pb::Revocation| -> Result<Revocation, Refusal> {
         let mut revocation = Revocation::from_proto(one.clone())?;
@@ -168,7 +169,9 @@ fn revocation(
             revocation.serial = canonical_serial(&one.serial)
                 .ok_or_else(|| Refusal::field("serial", "write 1 to 64 hexadecimal digits"))?;
         }
-        let list: RevocationList = revocation.rules().collect();
+        let mut stored = revocation.clone();
+        view.credentials.extend_to_copies(&mut stored, view.answers.at);
+        let list: RevocationList = stored.rules().collect();
         // The cluster may move the time of a revocation by name.
         let is_hit =
             |own: &&CertificateFacts| list.covers(own.id()) || own.holder == revocation.id();

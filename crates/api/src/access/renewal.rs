@@ -47,7 +47,7 @@ pub(super) async fn renew(
         return Err(refused(format!("the host of {} is not a member", shown.holder)));
     }
     if view.credentials.revocation_list().covers(shown.id())
-        || view.credentials.blocks_renewal(&shown.holder, shown.ends)
+        || is_agent && view.credentials.blocks_renewal(&shown.holder, shown.ends)
     {
         return Err(refused(format!("the certificate of {} is revoked", shown.holder)));
     }

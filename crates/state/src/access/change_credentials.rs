@@ -18,6 +18,7 @@ use holdfast_types::spec::SpecError;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
+use crate::access::api_tokens::ApiToken;
 use crate::access::credentials::{
     CredentialChange, Credentials, Invitation, JoinStep, JoinToken, ReusableToken, Revocation,
     canonical_serial,
@@ -153,6 +154,7 @@ impl State {
         one.issued_before =
             one.issued_before.map(|time| time.clamp(at.before(CLOCK_SKEW), at + CLOCK_SKEW));
         let credentials = self.credentials();
+        credentials.extend_to_copies(&mut one, at);
         if let Some(known) = credentials.revoked.get(one.id()) {
             let adds_key = known.key.is_empty() && !one.key.is_empty();
             if known.until >= one.until && known.issued_before >= one.issued_before && !adds_key {
@@ -167,16 +169,29 @@ impl State {
         credentials.revision = work.index;
         credentials.revoked.insert(one.id().into(), one.clone());
         work.emit(None, Event::CertificateRevoked(one.clone()));
+        let subject = one.holder.replacen(' ', ":", 1);
+        let is_holders =
+            |token: &ApiToken| !token.certificate.is_empty() && token.holder.subject() == subject;
         if one.issued_before.is_some() {
-            let subject = one.holder.replacen(' ', ":", 1);
             self.revoke_api_tokens(
                 work,
-                |token| !token.certificate.is_empty() && token.holder.subject() == subject,
+                is_holders,
                 &format!("the certificates of {} were revoked", one.holder),
             );
         } else {
             let reason = format!("certificate {}, which created it, was revoked", one.serial);
-            self.revoke_api_tokens(work, |token| token.certificate == one.serial, &reason);
+            // A certificate that has left the inventory may have been an earlier copy.
+            let known = self.data.credentials.certificates.values();
+            let others = known.filter(|other| other.holder == one.holder && other.key != one.key);
+            let others: Vec<String> = others.map(|other| other.serial.clone()).collect();
+            let is_of_copy = |token: &ApiToken| {
+                !one.key.is_empty() && is_holders(token) && !others.contains(&token.certificate)
+            };
+            self.revoke_api_tokens(
+                work,
+                |token| token.certificate == one.serial || is_of_copy(token),
+                &reason,
+            );
         }
         self.outdate_approvals_of(work, &one.holder);
     }

@@ -14,7 +14,7 @@ use core::time::Duration;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::credentials::Credentials;
+use super::credentials::{Credentials, Revocation};
 use super::expiry::FIRST_NOTICE;
 use super::revocation_list::CertificateId;
 
@@ -24,6 +24,8 @@ const HANDOVER: Duration = Duration::from_secs(30);
 const RECORD_EVERY: Duration = Duration::from_secs(300);
 /// Time after its last recorded use at which an older certificate counts as replaced.
 const IDLE_AFTER: Duration = Duration::from_secs(900);
+/// Lifetime of a renewed certificate whose predecessor was cut short by its CA.
+const DEFAULT_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// Time for which an expired certificate stays in the inventory.
 const KEPT_FOR: Duration = Duration::from_secs(86_400);
 
@@ -134,6 +136,19 @@ impl Credentials {
         self.forget_revoked();
         for serial in self.excess(now) {
             self.certificates.remove(&serial);
+        }
+    }
+
+    /// Extends the revocation of a client's serial to the renewed copies of that certificate.
+    ///
+    /// An agent's is left as it is, because the sender has checked the quorum for that serial only.
+    pub fn extend_to_copies(&self, revocation: &mut Revocation, now: Timestamp) {
+        let Some(known) = self.certificates.get(&revocation.serial) else { return };
+        if revocation.key.is_empty() && !known.holder.starts_with("agent ") {
+            let lifetime = known.expires_at.since(known.issued_at).max(DEFAULT_LIFETIME);
+            revocation.key.clone_from(&known.key);
+            revocation.holder.clone_from(&known.holder);
+            revocation.until = revocation.until.max(now + lifetime);
         }
     }
 

@@ -73,11 +73,13 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     let unknown = chosen.values().filter(|one| one.holder.is_empty());
     warnings.extend(unknown.map(|one| {
         format!(
-            "neither the directory {} nor an agent knows serial {}; check it",
+            "neither the directory {} nor an agent knows serial {}; check it, and use --name to \
+             cover renewed copies",
             args.dir.display(),
             one.serial
         )
     }));
+    warnings.extend(gaps(&usage, &chosen));
     let named: Vec<String> = chosen.values().map(named).collect();
     session.confirm(&format!("permanently revoke {}", named.join(", ")))?;
 
@@ -119,6 +121,25 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         "warnings": warnings,
     });
     Ok(Page::line(data, lines.join("\n")).warnings(warnings))
+}
+
+/// Warns where the revocation may cover less than was meant.
+fn gaps(usage: &Usage, chosen: &Chosen) -> BTreeSet<String> {
+    let revoked = usage.revocation_list();
+    let mut warnings = BTreeSet::new();
+    let of_holder = |holder: &str| chosen.values().filter(|one| one.holder == holder).count();
+    for one in usage.certificates().filter(|one| of_holder(&one.holder) > 0) {
+        if !chosen.contains_key(&one.serial) && !revoked.covers(certificate_id(one)) {
+            warnings.insert(format!("{} is in use and stays valid; --name covers it", named(one)));
+        }
+    }
+    for one in chosen.values().filter(|one| one.serial.is_empty() && of_holder(&one.holder) == 1) {
+        warnings.insert(format!(
+            "no agent has seen a valid certificate of {}; check the role and the name",
+            one.holder
+        ));
+    }
+    warnings
 }
 
 fn revocation(
@@ -298,4 +319,27 @@ pub(super) fn check_quorum(
              certificate")
         })
         .collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_revocation_that_misses_the_certificate_in_use_has_a_warning() {
+        let info = |serial: &str, holder: &str| pb::CertificateInfo {
+            serial: serial.into(),
+            holder: holder.into(),
+            ..Default::default()
+        };
+        let mut usage = Usage::default();
+        let certificate = Some(info("1", "workload db"));
+        usage.known.clients.push(pb::SeenClient { certificate, ..Default::default() });
+        for (serial, holder, warnings) in
+            [("1", "workload db", 0), ("2", "workload db", 1), ("", "user db", 1)]
+        {
+            let chosen = Chosen::from([(serial.to_owned(), info(serial, holder))]);
+            assert_eq!(gaps(&usage, &chosen).len(), warnings, "{chosen:?}");
+        }
+    }
 }

@@ -39,12 +39,12 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
     if member.voter && has_operators(client).await {
         let name = &member.name;
         all.push(format!(
-            "the host of {name} still has the admin certificate {OPERATOR}{name}; revoke it with a \
-             copy of its /etc/holdfast/operator.pem: holdfast ca revoke FILE --reason TEXT"
+            "the host of {name} still has the admin certificate {OPERATOR}{name}; revoke it: \
+             holdfast ca revoke --name user:{OPERATOR}{name} --reason TEXT"
         ));
         all.push(format!(
             "the host of {name} still has the CA key; erase its /etc/holdfast, or if the host is \
-             lost or compromised, replace the CA: holdfast ca rotate begin --dir /etc/holdfast"
+             lost or compromised, replace the CA as in docs/guides/rotate-the-ca.md"
         ));
     }
     all

@@ -179,3 +179,16 @@ fn a_full_inventory_keeps_what_expires_first() {
     assert_eq!(known.certificates.len(), KnownCertificate::MOST);
     assert!(known.certificates.contains_key("a100") && !known.certificates.contains_key("a1"));
 }
+
+#[test]
+fn a_serial_alone_revokes_the_copies_of_a_client_and_their_tokens() {
+    let mut world = World::new();
+    let first = world.issue("1", "user ada", 365);
+    let copy = KnownCertificate { serial: "2".into(), ..first.clone() };
+    world.connect(&first);
+    world.create_token(DAY * 366);
+    world.revoke("1", None).expect("revoked");
+    world.wait(DAY * 364);
+    assert!(world.known().revocation_list().covers(copy.id()));
+    assert!(world.known().api_tokens.is_empty());
+}
