@@ -107,7 +107,7 @@ impl From<&Soa> for SoaForm {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct NameServerForm {
-    /// A name server. Value: name. Default: required, unless it has `primaries`.
+    /// A name server; without any, they [follow the members](dns/records.md#name-servers). Value: name.
     name: String,
     /// Its addresses, if it is inside the zone. Value: list of IP addresses. Default: `[]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
