@@ -176,7 +176,9 @@ fn obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle {
         FailoverObstacle::SafetyRule(_) => Message::SafetyRule,
         FailoverObstacle::TooFewObservers => Message::TooFewObservers,
         FailoverObstacle::NoStandby => Message::NoStandby,
-        FailoverObstacle::NoHealthyStandby => Message::NoHealthyStandby,
+        FailoverObstacle::NoHealthyStandby | FailoverObstacle::NoIpv4Standby => {
+            Message::NoHealthyStandby
+        }
         FailoverObstacle::ClusterLimit(_) => Message::ClusterLimit,
         FailoverObstacle::WarmUp => Message::WarmUp,
     }

@@ -18,7 +18,7 @@ use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::resource::{Direction, RecoveryPlan, Trigger};
 use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
-use holdfast_types::spec::{Endpoint, Mode, Pool};
+use holdfast_types::spec::{AddressFamily, Endpoint, Mode, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::overrides::health_of;
@@ -71,6 +71,8 @@ pub enum FailoverObstacle {
     NoStandby,
     /// Nothing else is up.
     NoHealthyStandby,
+    /// No healthy standby has IPv4, which the active pool serves.
+    NoIpv4Standby,
     /// This limit of the cluster is holding a change.
     ClusterLimit(BlockReason),
     /// The leader is new.
@@ -220,6 +222,16 @@ impl<'s> Candidate<'s, '_> {
 
     fn find_standbys(&self, active: &PoolName, readiness: &mut FailoverReadiness<'s>) {
         let spec = &self.status.spec;
+        let has_ipv4 = |address| self.status.hosts.has(address, AddressFamily::Ipv4);
+        let serves_ipv4 = self
+            .status
+            .selection
+            .served
+            .iter()
+            .any(|it| it.pool == *active && has_ipv4(&it.address));
+        let keeps_ipv4 = spec.endpoints().any(|(pool, it)| {
+            pool.name != *active && has_ipv4(&it.address) && self.can_take_over(pool, it)
+        });
         let others = spec.pools.iter().filter(|pool| pool.name != *active);
         let count = |pool: &Pool, is_drained: bool| {
             pool.endpoints
@@ -238,6 +250,8 @@ impl<'s> Candidate<'s, '_> {
         pools.retain(|pool| !spec.forbids_move(Some(active), Some(&pool.name)));
         if readiness.standbys.is_empty() {
             readiness.obstacles.push(FailoverObstacle::NoHealthyStandby);
+        } else if serves_ipv4 && !keeps_ipv4 {
+            readiness.obstacles.push(FailoverObstacle::NoIpv4Standby);
         } else if pools.is_empty() {
             readiness.obstacles.push(FailoverObstacle::CrossRegion);
         } else if pools.iter().all(|pool| self.lacks_headroom(pool)) {
@@ -291,6 +305,7 @@ impl fmt::Display for FailoverObstacle {
             Self::SafetyRule(rule) => write!(f, "the switch of safety rule {rule} is off"),
             Self::TooFewObservers => f.write_str("too few observers report to detect a failure"),
             Self::NoStandby => f.write_str("the service has no second endpoint"),
+            Self::NoIpv4Standby => f.write_str("no healthy standby has an IPv4 address"),
             Self::NoHealthyStandby => f.write_str("no standby is healthy"),
             Self::ClusterLimit(limit) => write!(f, "the {} guardrail holds changes", limit.label()),
             Self::WarmUp => f.write_str("the new leader is warming up"),
