@@ -16,6 +16,7 @@ use holdfast_failover::intent::{
 use holdfast_failover::placement::{EVACUATE, GuidanceChange, PoolLayout, endpoints_in, pools_in};
 use holdfast_ops::resource::RecoveryPlan;
 use holdfast_types::id::{EndpointName, PoolName, RegionName, ResourceName, RunId, ServiceId};
+use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::spec::{Policy, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -235,7 +236,7 @@ impl State {
         endpoints: &BTreeSet<EndpointName>,
     ) -> Option<IntentObstacle> {
         let spec = &service.spec;
-        if spec.is_exclusive() && spec.switchover().is_none() {
+        if self.is_writer_immovable(service, region) {
             return Some(IntentObstacle::NoSwitchoverHook);
         }
         let has_begun = service.evacuation_record(region).is_some_and(|it| it.obstacle.is_none());
@@ -251,6 +252,19 @@ impl State {
         let stuck =
             needed.find_map(|dependency| self.stuck_dependency(&dependency.service, region));
         stuck.filter(|_| service.is_served_from(region)).map(IntentObstacle::Dependency)
+    }
+
+    /// Returns `true` if an evacuation has no hook to move a writer, and cannot just keep it out.
+    pub(crate) fn is_writer_immovable(&self, service: &ServiceState, region: &RegionName) -> bool {
+        let spec = &service.spec;
+        let is_kept_out = || {
+            self.data.logic_version >= OVERRIDE_RECORDS
+                && service.writer.is_some()
+                && !service.selection.served.is_empty()
+                && !service.is_served_from(region)
+                && self.plan_managed_writer(&spec.id).is_none()
+        };
+        spec.is_exclusive() && spec.switchover().is_none() && !is_kept_out()
     }
 
     /// Returns this service, or the one that it waits for, if that should have left and has not.

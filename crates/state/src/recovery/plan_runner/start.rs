@@ -249,9 +249,7 @@ impl State {
             let stays = match of {
                 RunOf::Region { back: true, .. } if !is_evacuated(service, &spec) => continue,
                 // Without a switchover hook, only a plan of its own knows how to move a writer.
-                RunOf::Region { .. } => {
-                    service.spec.is_exclusive() && service.spec.switchover().is_none()
-                }
+                RunOf::Region { region, .. } => self.is_writer_immovable(service, region),
                 RunOf::Plan(_) => run.is_triggered() && !self.follows_triggers(service),
             };
             let target = self

@@ -190,9 +190,13 @@ impl State {
             let problem = format!("run {} of plan {} is under way", run.id, run.plan);
             return refused(problem, format!("wait for its end: holdfast plan status {}", run.id));
         }
+        if let Some(it) = self.data.evacuations.keys().find_map(|it| service.evacuation_record(it))
+        {
+            let next_step = format!("end that first: {}", it.owner.end_command(id));
+            return refused(format!("{} steers service {id}", it.owner), next_step);
+        }
         let guidance = &service.guidance;
         if guidance.placement.is_some()
-            || self.data.evacuations.keys().any(|it| service.evacuation_record(it).is_some())
             || guidance.fault.is_some()
             || guidance.probe_fault.is_some()
         {
