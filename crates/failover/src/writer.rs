@@ -13,12 +13,13 @@ use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use holdfast_types::id::{CallId, EndpointName, ResourceName, ServiceId};
+use holdfast_types::id::{CallId, EndpointName, OverrideId, ResourceName, ServiceId};
 use holdfast_types::name::DnsName;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::Served;
+use crate::overrides::Override;
 
 /// Hook action that asks for the lag of replication, in seconds.
 pub const LAG: &str = "lag";
@@ -66,6 +67,11 @@ pub struct Writer {
     pub needs_promotion: bool,
     /// Last error of the fence hook during the open withdrawal.
     pub fence_error: Option<String>,
+    /// Overrides that the command for the open switchover has ended. They return if it fails.
+    #[serde(default)]
+    pub ended_overrides: Vec<Override>,
+    /// Drain that this command has created. It ends if the switchover fails.
+    pub created_override: Option<OverrideId>,
 }
 
 impl Writer {
@@ -90,6 +96,8 @@ impl Writer {
             stopped: false,
             needs_promotion: false,
             fence_error: None,
+            ended_overrides: Vec::new(),
+            created_override: None,
         }
     }
 

@@ -234,6 +234,10 @@ impl State {
         }
         if let Some(pool) = &edits.switchover {
             self.request_switchover(work, id, pool, false, &reason, overriding)?;
+            self.change_writer(id, |writer| {
+                writer.ended_overrides.clone_from(&edits.ended);
+                writer.created_override = edits.created.as_ref().map(|created| created.id);
+            });
         }
         if let Some(created) = &edits.created {
             self.store_override(work, created.clone(), overriding)?;
@@ -321,9 +325,10 @@ impl ServiceState {
         self.selection.served.iter().find(|it| scope.covers(&it.endpoint, Some(&it.pool)))
     }
 
-    /// Returns `true` if the writer is neither in a pool nor on its way there.
+    /// Returns `true` if the writer is unknown, or neither in a pool nor on its way there.
     fn needs_switchover(&self, pool: &PoolName) -> bool {
-        self.next_writer_pool().is_some_and(|next| next != pool)
+        self.writer.as_ref().is_some_and(|writer| writer.unknown)
+            || self.next_writer_pool().is_some_and(|next| next != pool)
     }
 
     /// Returns the pool to which a switchover is under way, or else the writer's.

@@ -711,7 +711,7 @@ const SHAPES: &[Shape] = shapes! {
     WithoutHeadroom [ Proceed Spill Approve ]
     WriteOutage { since cause alerts }
     Writer { endpoint state published unknown previous revertible switchover refusal standbys call retry outage
-        generation fence fence_after stopped needs_promotion fence_error }
+        generation fence fence_after stopped needs_promotion fence_error ended_overrides @19 created_override @19 }
     WriterAction [ Lag Demote Promote Verify Detach Rejoin ]
     WriterCall { id action other marked revertible }
     WriterHistory { former lost incomplete restored_at }

@@ -1,9 +1,10 @@
 //! The command `switchover`: an operator asks for another writer, or names the writer by force.
 
 use alloc::format;
-use alloc::string::String;
+use alloc::string::{String, ToString};
 
 use holdfast_failover::overrides::Order;
+use holdfast_failover::pipeline::avoidance;
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::writer::{
@@ -13,6 +14,7 @@ use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::time::Timestamp;
 
+use super::Pass;
 use crate::log::command::{ActorKind, Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -61,6 +63,8 @@ impl State {
         work.emit(Some(id), Event::Guided(requested));
         self.with_writer(work, id, |pass| {
             pass.writer.refusal.clear();
+            pass.writer.ended_overrides.clear();
+            pass.writer.created_override = None;
             pass.writer.standbys.entry(to.clone()).and_modify(|standby| {
                 (standby.avoided_until, standby.retry) = (Timestamp(0), None)
             });
@@ -125,6 +129,9 @@ impl State {
         }
         if endpoint.name != writer.endpoint.endpoint && self.is_taken_out(service, (pool, endpoint))
         {
+            if let Some(drain) = avoidance(&service.guidance.intents, name, &endpoint.name) {
+                return refused(drain.to_string(), drain.owner.end_command(id));
+            }
             return refused(
                 format!("{} is drained or forced down", endpoint.name),
                 format!("holdfast explain {id}"),
@@ -178,5 +185,30 @@ impl State {
             return refused(format!("{to} is not up"), format!("holdfast explain {id}"));
         }
         Ok(())
+    }
+}
+
+impl Pass<'_, '_> {
+    /// Undoes a command's changes to overrides if its switchover has failed.
+    pub(super) fn conclude_command(&mut self) {
+        let has_failed = !self.writer.refusal.is_empty();
+        let has_succeeded = self.writer.switchover.is_none() && self.writer.published;
+        if !has_failed && !has_succeeded {
+            return;
+        }
+        let ended = core::mem::take(&mut self.writer.ended_overrides);
+        let created = self.writer.created_override.take();
+        if !has_failed {
+            return;
+        }
+        if let Some(id) = created {
+            self.state.end_override(self.work, id, "its switchover failed", false);
+            self.due = Some(self.at);
+        }
+        for stored in ended.into_iter().filter(|stored| stored.expires_at > self.at) {
+            self.work.emit_as_group(Some(&stored.service), Event::OverrideSet(stored.clone()));
+            self.state.put_order(stored);
+            self.due = Some(self.at);
+        }
     }
 }

@@ -389,3 +389,37 @@ fn a_refused_failover_of_a_writer_keeps_its_pin() {
     move_writer(&mut site, TrafficGoal::Failover(None)).expect_err("a run has the service");
     assert_eq!(site.state.data.overrides.len(), 1);
 }
+
+#[test]
+fn a_command_changes_overrides_only_if_its_switchover_succeeds() {
+    for goal in [TrafficGoal::Failover(None), TrafficGoal::Drain(Scope::Pool(named("eu")))] {
+        let mut site = running(|_| {});
+        if goal == TrafficGoal::Failover(None) {
+            site.pin("db", "eu", 60 * MINUTE);
+        }
+        let before = site.state.data.overrides.clone();
+        move_writer(&mut site, goal.clone()).expect("possible");
+        site.answer("lag", 31);
+        site.pass(MINUTE);
+        assert_eq!(site.state.data.overrides, before);
+        assert!(site.calls().is_empty(), "it is not tried again");
+
+        move_writer(&mut site, goal).expect("possible");
+        site.demotes();
+        site.takes_over("us");
+        assert_ne!(site.state.data.overrides, before);
+    }
+}
+
+#[test]
+fn a_writer_without_a_hook_stays_out_of_an_evacuated_region() {
+    let mut site = Site::with([exclusive(false)].into());
+    for (id, back) in [(1, false), (2, true)] {
+        site.start(RunOf::Region { region: named("us"), to: None, back, wave_size: None })
+            .expect("possible");
+        site.pass(SECOND);
+        assert_eq!(site.run(id).state, RunState::Succeeded);
+        assert_eq!(site.serves("db"), "eu");
+        assert_eq!(move_writer(&mut site, TrafficGoal::Failover(None)).is_ok(), back);
+    }
+}
