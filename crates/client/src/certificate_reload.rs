@@ -14,6 +14,7 @@ use std::time::Duration;
 use holdfast_types::{Timestamp, pem};
 use holdfast_wire::tls::{TlsError, TlsFiles, TlsMaterial};
 
+use crate::client::member::Line;
 use crate::failure::Failure;
 use crate::store::{Store, document_name};
 
@@ -37,6 +38,7 @@ pub struct Following {
     material: Mutex<Arc<TlsMaterial>>,
     /// Held during a reload, so that a slow one cannot undo a later one.
     reloading: Mutex<()>,
+    lines: Mutex<Vec<Weak<Mutex<Line>>>>,
 }
 
 impl Following {
@@ -50,7 +52,13 @@ impl Following {
             other => Err(other),
         })?;
         let material = Mutex::new(Arc::new(first));
-        let following = Arc::new(Self { files, store, material, reloading: Mutex::default() });
+        let following = Arc::new(Self {
+            files,
+            store,
+            material,
+            reloading: Mutex::default(),
+            lines: Mutex::default(),
+        });
         let weak = Arc::downgrade(&following);
         // Without a thread the command goes on with what it has.
         let _ = std::thread::Builder::new().spawn(move || follow(&weak));
@@ -62,12 +70,24 @@ impl Following {
         self.material.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Has a connection closed when the files change. Agents count even an idle one as a use of the
+    /// old certificate, which keeps its alert firing and blocks a CA rotation.
+    pub(crate) fn close_on_change(&self, line: &Arc<Mutex<Line>>) {
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        lines.retain(|line| line.strong_count() > 0);
+        lines.push(Arc::downgrade(line));
+    }
+
     /// Switches to changed files. Errors: they are unusable, and the former ones stay in use.
     pub(crate) fn reload(&self) -> Result<(), TlsError> {
         let _reloading = self.reloading.lock().unwrap_or_else(PoisonError::into_inner);
         let new = load(&self.files, &self.store, crate::now())?;
         if !new.is_same(&self.material()) {
             *self.material.lock().unwrap_or_else(PoisonError::into_inner) = Arc::new(new);
+            let lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            for line in lines.iter().filter_map(Weak::upgrade) {
+                line.lock().unwrap_or_else(PoisonError::into_inner).close();
+            }
         }
         Ok(())
     }

@@ -12,7 +12,7 @@
 
 mod addresses;
 mod identity;
-mod member;
+pub(crate) mod member;
 mod target_group;
 mod waiting;
 

@@ -19,7 +19,19 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A connection, and the client certificate that it presents.
-type Line = (Channel, Option<Arc<TlsMaterial>>);
+#[derive(Debug)]
+pub(crate) struct Line {
+    endpoint: Endpoint,
+    channel: Option<Channel>,
+    shown: Option<Arc<TlsMaterial>>,
+}
+
+impl Line {
+    /// Closes the connection once its requests have finished. The next request opens a new one.
+    pub(crate) fn close(&mut self) {
+        self.channel = None;
+    }
+}
 
 /// An agent. Clones share the connection.
 #[derive(Debug, Clone)]
@@ -34,19 +46,23 @@ impl Member {
     /// Prepares a connection, which the first request opens. Errors: the address is not usable.
     pub fn new(address: &str, security: &Security) -> Result<Self, Failure> {
         let line = Arc::new(Mutex::new(connect(address, security)?));
+        if let Security::Mutual(files) = security {
+            files.close_on_change(&line);
+        }
         Ok(Self { address: address.to_owned(), line, is_verified: Arc::default() })
     }
 
     /// Its connection, which is a new one after the certificate's files have changed.
     pub fn channel(&self, security: &Security) -> Channel {
         let mut line = self.line.lock().unwrap_or_else(PoisonError::into_inner);
-        if let (Some(shown), Some(newest)) = (&line.1, security.material())
+        if let (Some(shown), Some(newest)) = (&line.shown, security.material())
             && !Arc::ptr_eq(shown, &newest)
             && let Ok(renewed) = connect(&self.address, security)
         {
             *line = renewed;
         }
-        line.0.clone()
+        let Line { endpoint, channel, .. } = &mut *line;
+        channel.get_or_insert_with(|| endpoint.connect_lazy()).clone()
     }
 }
 
@@ -70,5 +86,5 @@ fn connect(address: &str, security: &Security) -> Result<Line, Failure> {
     if let Some(tls) = tls {
         endpoint = endpoint.tls_config(tls).map_err(unusable)?;
     }
-    Ok((endpoint.connect_lazy(), shown))
+    Ok(Line { channel: Some(endpoint.connect_lazy()), endpoint, shown })
 }

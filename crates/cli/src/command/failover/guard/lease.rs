@@ -183,14 +183,17 @@ impl Lease {
         };
         loop {
             client.begin_again();
+            let presented = certificate_serial(&client);
             let what = "watch the lease";
             let opened =
                 rpc!(client.call_harmless(what), authorizations.watch_authorization(message));
             // The renewals meet the same problems, and tell them.
             if let Ok(opened) = opened.await {
-                self.follow(opened, &client).await;
+                self.follow(opened, &client, presented.as_ref()).await;
             }
-            tokio::time::sleep(LEAST_PAUSE.1).await;
+            if certificate_serial(&client) == presented {
+                tokio::time::sleep(LEAST_PAUSE.1).await;
+            }
         }
     }
 
@@ -198,9 +201,11 @@ impl Lease {
         &self,
         mut changes: tonic::Streaming<pb::WatchAuthorizationResponse>,
         client: &Client,
+        presented: Option<&String>,
     ) {
         let agent = client.last_asked();
-        while client.last_asked() == agent {
+        // An open stream would keep a replaced certificate in use.
+        while client.last_asked() == agent && certificate_serial(client).as_ref() == presented {
             match tokio::time::timeout(LEAST_PAUSE.1, changes.message()).await {
                 Ok(Ok(Some(_))) => self.prompt.notify_one(),
                 Ok(_) => return,
@@ -208,6 +213,10 @@ impl Lease {
             }
         }
     }
+}
+
+fn certificate_serial(client: &Client) -> Option<String> {
+    Some(client.connection().security.material()?.certificate().serial.clone())
 }
 
 #[cfg(test)]
