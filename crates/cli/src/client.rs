@@ -2,3 +2,8 @@
 
 pub use holdfast_client::stubs::*;
 pub(crate) use holdfast_client::{Answer, Client, Member, passes_over, rpc};
+
+/// The serial of the certificate that new connections present.
+pub(crate) fn certificate_serial(client: &Client) -> Option<String> {
+    Some(client.connection().security.material()?.certificate().serial.clone())
+}

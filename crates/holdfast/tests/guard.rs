@@ -323,3 +323,15 @@ fn a_restarted_guard_and_the_cli_outlive_the_only_agent_that_they_were_given() {
     let exact = stage.sandbox.run(&format!("status {only_first}"));
     assert_eq!(exact.status.code(), Some(4), "a command asks only the agents in --endpoint");
 }
+
+#[test]
+fn a_guard_stops_using_a_replaced_certificate_and_keeps_its_writer() {
+    let stage = Stage::new("rotate", "10s");
+    let _guard = stage.guard("e1", "--heartbeat beat");
+    let writer = stage.started("e1", &[]);
+    // `drop` waits for every connection that was opened with the old certificate.
+    for step in ["begin", "reissue", "drop"] {
+        stage.sandbox.printed(&format!("ca rotate {step} --timeout 60s --yes"), "table");
+    }
+    assert!(Path::new("/proc").join(writer[1].to_string()).exists());
+}

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::client::{Client, passes_over, registry};
+use crate::client::{Client, certificate_serial, passes_over, registry};
 use crate::command::access;
 use crate::command::failover::service;
 use crate::exit::Exit;
@@ -106,6 +106,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             Err(failure) => End::Refused(failure),
         };
         let problem = match end {
+            End::Renewed => continue,
             End::Done => return Ok(Exit::Success),
             End::Refused(failure) if was_accepted => {
                 refusals.is_patient = args.quiet;
@@ -145,12 +146,16 @@ struct Beats {
     accepted: bool,
     /// What people were told of the time between beats.
     doubt: Option<String>,
+    /// The serial of the certificate with which the stream was opened.
+    serial: Option<String>,
 }
 
 /// How the beats through one member ended.
 enum End {
     /// The only one was taken.
     Done,
+    /// The certificate has changed, and the stream would keep the old one in use.
+    Renewed,
     /// The cluster refused one.
     Refused(Failure),
     /// The member did not take one, for this reason; another member may.
@@ -253,6 +258,7 @@ fn too_slow(every: Duration, ttl: Duration) -> Option<String> {
 
 /// Opens a stream with the first beat in it: a member may wait for that before it answers.
 async fn open(client: &Client, args: &Args) -> Result<Beats, Failure> {
+    let serial = certificate_serial(client);
     let sender = Mutex::new(None);
     let answers = client.call_harmless("send heartbeats", async |channel| {
         let (send, receive) = mpsc::channel(BEATS_IN_FLIGHT);
@@ -265,7 +271,14 @@ async fn open(client: &Client, args: &Args) -> Result<Beats, Failure> {
     let answers = answers.await?.value;
     let send = sender.into_inner().unwrap_or_else(PoisonError::into_inner);
     let send = send.expect("the attempt that answered left its sender");
-    Ok(Beats { send, answers, accepted: false, doubt: None })
+    Ok(Beats { send, answers, accepted: false, doubt: None, serial })
+}
+
+/// Waits until the client has another certificate than this one.
+async fn renewal_of(serial: Option<&String>, client: &Client) {
+    while certificate_serial(client).as_ref() == serial {
+        tokio::time::sleep(RETRY_AFTER).await;
+    }
 }
 
 impl Args {
@@ -292,7 +305,11 @@ impl Beats {
                 Answered::Accepted(_) if args.once => return Ok(End::Done),
                 Answered::Accepted(wait) => {
                     self.accepted = true;
-                    tokio::time::sleep(wait.saturating_sub(sent.elapsed())).await;
+                    let pause = wait.saturating_sub(sent.elapsed());
+                    let renewal = renewal_of(self.serial.as_ref(), client);
+                    if tokio::time::timeout(pause, renewal).await.is_ok() {
+                        return Ok(End::Renewed);
+                    }
                 }
                 Answered::Refused(failure) => return Ok(End::Refused(failure)),
                 Answered::Broken(problem) => return Ok(End::Broken(problem)),

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::{Args, uptime};
-use crate::client::{Client, authorizations, rpc};
+use crate::client::{Client, authorizations, certificate_serial, rpc};
 use crate::command::failover::endpoint::release;
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -213,10 +213,6 @@ impl Lease {
             }
         }
     }
-}
-
-fn certificate_serial(client: &Client) -> Option<String> {
-    Some(client.connection().security.material()?.certificate().serial.clone())
 }
 
 #[cfg(test)]
