@@ -293,6 +293,7 @@ fn configure_three_agents(sandbox: &Sandbox) -> String {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_restarted_guard_and_the_cli_outlive_the_only_agent_that_they_were_given() {
     let sandbox = Sandbox::prepared();
     let only_first = format!("--endpoint {}", configure_three_agents(&sandbox));
