@@ -139,6 +139,11 @@ async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), S
         return Err("the new certificate does not match this agent's key, name or CA".to_owned());
     }
     let bundle = material.authorities();
+    if bundle.iter().any(|ca| ca.precedes(material.signer(), bundle) && new.is_signed_by(ca))
+        && !new.is_signed_by(material.signer())
+    {
+        return Err("it has the key of an older CA; copy the new ca.key to it".to_owned());
+    }
     let has_newer_ca =
         bundle.iter().any(|ca| material.signer().precedes(ca, bundle) && new.is_signed_by(ca));
     if new.ends <= old.ends && !has_newer_ca {
@@ -150,4 +155,36 @@ async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), S
     written.map_err(|error| format!("cannot write {error}"))?;
     tracing::info!(expires = %new.ends, "renewed the certificate");
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_types::seam::Clock as _;
+    use holdfast_wire::ca::{CertificateRole, Subject};
+
+    use super::*;
+    use crate::context::clock::SystemClock;
+
+    #[tokio::test]
+    async fn a_renewal_moves_to_a_newer_ca_and_never_back() {
+        let now = SystemClock.now();
+        let old = Authority::create("c", now, 1000).unwrap();
+        let new = old.successor(now, 100).unwrap();
+        let bundle = [old.cert_pem(), new.cert_pem()].concat();
+        let subject = Subject {
+            role: CertificateRole::Agent,
+            name: "a1".into(),
+            groups: Vec::new(),
+            dns_names: Vec::new(),
+            addresses: Vec::new(),
+        };
+        let dir = tempfile::tempdir().unwrap();
+        for (from, to, is_accepted) in [(&old, &new, true), (&new, &old, false)] {
+            let own = from.issue(&subject, now, 365).unwrap();
+            let own = TlsMaterial::from_pem(&own.cert_pem, &own.key_pem, &bundle, now).unwrap();
+            let renewed = to.certify(&subject, &own.certificate().public_key, now, 365).unwrap();
+            let stored = store(renewed, &own, &dir.path().join("agent.pem")).await;
+            assert_eq!(stored.is_ok(), is_accepted, "{stored:?}");
+        }
+    }
 }
