@@ -40,6 +40,7 @@ const COMMANDS: &[(&str, Applies)] = &[
     ("the end of an override returns diverted traffic at once", returns_at_once),
     ("a return that was waiting overrides manual failback", finishes_return),
     ("a canary takes nothing from a pool that has just got everything", keeps_whole_share),
+    ("a repeated failover leaves a standby that is below min_up", leaves_short_standby),
 ];
 
 /// Rules that give another answer for the same state, and therefore also at the upgrade.
@@ -184,7 +185,10 @@ fn standby_move_is_held(it: &Comparison<'_>) -> bool {
             it.new.answers() == it.before.answers()
         }
         Action::Edit(Edit::RemoveServer(_)) => {
-            serving_priority(it, it.new) == serving_priority(it, it.before)
+            return is_diverted(it.before)
+                && it.answers_differ()
+                && blocked_by(it.new) == Some(ManualFailback)
+                && it.new.served(0).iter().any(|server| it.before.served(0).contains(server));
         }
         _ => false,
     };
@@ -322,6 +326,16 @@ fn keeps_whole_share(it: &Comparison<'_>) -> bool {
         && had_all(it.new) == Some(true)
         && it.answers_differ()
         && it.new.answers() == it.before.answers()
+}
+
+/// At 18, the move stays held although the operator's new failover has ended the former one.
+fn leaves_short_standby(it: &Comparison<'_>) -> bool {
+    let Some(blocked) = it.old.status(0).and_then(|old| old.blocked.as_ref()) else { return false };
+    let wanted: Servers = blocked.wanted.served.iter().map(|it| Server::at(&it.address)).collect();
+    matches!(it.action, Action::Failover(..))
+        && is_diverted(it.before)
+        && blocked.reason == BlockReason::ManualMode
+        && it.new.served(0) == wanted
 }
 
 /// At 18, a service without verdicts serves its excluded first pool, or fails open.
