@@ -168,3 +168,18 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     let _wiped = ns2.start();
     refused(&ns2.configure(RESTORE), "has lost its data");
 }
+
+#[test]
+fn a_join_names_the_delegation_of_its_regions_zone() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let _first = ns1.set_up("init");
+    ns1.succeeds("region add eu --zone eu.example.test");
+    let join = "join --token-file ns1/join.token";
+    let ns2 = Host::new(&sandbox, "ns2", "eu");
+    let _second = ns2.set_up(join);
+    let printed = text(&ns2.configure(join));
+    assert!(printed.contains("holdfast zone name-servers eu.example.test"), "{printed}");
+    assert!(!printed.contains("no quorum"), "{printed}");
+    refused(&ns1.run("ca revoke --name user: --reason test"), "not the name of a certificate");
+}

@@ -1,6 +1,7 @@
 //! `holdfast region …`: region groups, and evacuations without a declared plan.
 
 mod groups;
+mod host_changes;
 mod open_alerts;
 mod own_zone;
 mod rebuild;
@@ -13,6 +14,7 @@ use holdfast_types::{DnsName, RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
 pub(crate) use self::groups::{await_member, check_may_leave};
+pub(crate) use self::host_changes::host_change_warnings;
 use super::recovery::plan::{StartArgs, evacuate};
 use crate::session::{Outcome, Session};
 

@@ -99,7 +99,7 @@ pub(super) async fn add(name: &RegionName, zone: Option<&DnsName>, session: &Ses
     let mut question = format!("create a group for region {region} with {names}");
     if let Some(zone) = zone {
         own_zone::check(&client, &register, region, zone).await?;
-        question += &format!(", and give it zone {zone}");
+        question += &format!(", and give it zone {zone} with any services in it");
     }
     session.confirm(&question)?;
     register::change(&client, region, pb::RegionGroupChange::Add).await?;

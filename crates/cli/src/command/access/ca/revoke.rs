@@ -81,7 +81,9 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     }));
     warnings.extend(gaps(&usage, &chosen));
     let named: Vec<String> = chosen.values().map(named).collect();
-    session.confirm(&format!("permanently revoke {}", named.join(", ")))?;
+    let has_workload = chosen.values().any(|one| one.holder.starts_with("workload "));
+    let effect = if has_workload { "; a guard that uses it stops its writer" } else { "" };
+    session.confirm(&format!("permanently revoke {}{effect}", named.join(", ")))?;
 
     // Certificates have their time of issue in whole seconds.
     let cutoff = Timestamp((clock::now().0 / 1000 + 1) * 1000);
@@ -175,6 +177,10 @@ fn holders_named(
     known: &[pb::CertificateInfo],
     logic_version: u32,
 ) -> Result<Vec<String>, Failure> {
+    if name.ends_with(':') || name.contains(char::is_control) {
+        return Err(Failure::usage(format!("{name:?} is not the name of a certificate"))
+            .next("write NAME or ROLE:NAME, as `holdfast ca list` shows it"));
+    }
     let exact = match name.split_once(':') {
         Some((role @ ("agent" | "user" | "workload"), name)) => Some(format!("{role} {name}")),
         _ => None,

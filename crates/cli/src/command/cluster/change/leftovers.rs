@@ -7,6 +7,7 @@ use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
+use crate::command::regions::host_change_warnings;
 
 /// Start of the name in the admin certificate that `init` and `join` create on a voter.
 const OPERATOR: &str = "operator@";
@@ -36,6 +37,8 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
             )
         }));
     }
+    all.extend(host_change_warnings(client, &member.region).await);
+    client.begin_again();
     if member.voter && has_operators(client).await {
         let name = &member.name;
         all.push(format!(

@@ -78,11 +78,12 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
         &page
             .warnings(left_out)
             .warnings(declared_name_servers(&zones, &global.state))
-            .warnings(pending),
+            .warnings(pending)
+            .warnings(regions::host_change_warnings(&client, &host.region).await),
     )
 }
 
-/// Restores the group of a joined host's region, if asked to. Returns warnings about lost groups.
+/// Restores the group of a joined host's region, if asked to. Returns warnings about region groups.
 pub(super) async fn region(
     args: &RestoreArgs,
     files: &Files<'_>,
@@ -97,10 +98,12 @@ pub(super) async fn region(
         let backups = read(args, &keys, &seen.cluster)?;
         regions::restore::run(&client, Some(&host.region), &backups, &args.into(), session).await?;
     }
-    if seen.generation == 0 {
-        return Ok(Vec::new());
+    let mut warnings = Vec::new();
+    if seen.generation > 0 {
+        warnings = regions::restore::pending(&client).await?;
     }
-    regions::restore::pending(&client).await
+    warnings.extend(regions::host_change_warnings(&client, &host.region).await);
+    Ok(warnings)
 }
 
 /// Reads the newest backups. Errors: one lacks audit records, or has secrets that the keys do not open.
@@ -155,7 +158,13 @@ fn check_authority(state: &State, keys: &ClusterKeys) -> Result<(), Failure> {
         return Ok(());
     };
     let is_trusted = trusted.iter().any(|ca| ca.fingerprint.to_string() == newest.root);
-    if is_trusted || newest.ca_expires_at < ends {
+    if is_trusted {
+        return Ok(());
+    }
+    if newest.ca_expires_at < ends {
+        progress(
+            "the CA in --keys is newer than the backup's; every guard and client needs a certificate from it",
+        );
         return Ok(());
     }
     let message = format!("the CA in --keys is outdated: {} uses a later one", newest.holder);
