@@ -5,10 +5,9 @@ use holdfast_tests::guide::{Guide, shell_blocks};
 
 use super::server::Server;
 use super::workload::IDENTITY;
-use super::world::World;
+use super::world::{SECONDS_PER_DAY, World};
 use super::{copy, wait_for};
 
-const HOURS_PER_DAY: u64 = 24;
 const AGENT_CERT: &str = "/etc/holdfast/tls/agent.pem";
 const CA: &str = "/etc/holdfast/ca.pem";
 const RUNBOOK: &str = "runbooks/expired-certificates";
@@ -27,12 +26,18 @@ fn others<'a>(world: &World, servers: impl Iterator<Item = &'a Server>) -> Resul
     Ok(addresses.map(|address| address.to_string()).collect::<Vec<_>>().join(" "))
 }
 
+pub(super) fn renew(world: &mut World) -> Result<()> {
+    world.without_interruption(pass_two_lifetimes)?;
+    // Group time never leaps while an agent runs. Later steps need it to agree with the clocks.
+    stop_agents_for(world, 0)
+}
+
 /// Certificates last a year. Each step of the clocks ends in the period in which they are renewed.
-pub(super) fn pass_two_lifetimes(world: &mut World) -> Result<()> {
+fn pass_two_lifetimes(world: &mut World) -> Result<()> {
     for _ in 0..3 {
-        world.advance_clocks(250 * HOURS_PER_DAY)?;
+        world.advance_clocks(250)?;
         // `-checkend` counts from the real time.
-        let seconds = world.image.clock_offset + 300 * HOURS_PER_DAY * 3600;
+        let seconds = world.image.clock_offset + 300 * SECONDS_PER_DAY;
         let check = |file: &str| format!("openssl x509 -in {file} -noout -checkend {seconds}");
         for (server, file) in certificates(world) {
             wait_for("a renewal", || server.sh(&check(&file)))?;
@@ -70,7 +75,7 @@ fn store_ca_offline(world: &World) -> Result<()> {
 
 pub(super) fn expire(world: &mut World) -> Result<()> {
     let page = Guide::read(RUNBOOK)?;
-    stop_agents_for(world, 400 * HOURS_PER_DAY)?;
+    expire_after(world, 400)?;
     world.with_dns(|world| {
         let [renew, _] = page.steps(2)?;
         world.voters().try_for_each(|voter| voter.sh(&renew).map(drop))?;
@@ -78,7 +83,7 @@ pub(super) fn expire(world: &mut World) -> Result<()> {
         world.await_healthy()
     })?;
     world.log("the expired certificates are renewed");
-    stop_agents_for(world, 3700 * HOURS_PER_DAY)?;
+    expire_after(world, 3700)?;
     world.with_dns(|world| replace_expired_ca(world))?;
 
     let operator = world.operator()?;
@@ -92,13 +97,18 @@ pub(super) fn expire(world: &mut World) -> Result<()> {
     status("anna-new").map(drop)
 }
 
-fn stop_agents_for(world: &mut World, hours: u64) -> Result<()> {
+fn stop_agents_for(world: &mut World, days: u64) -> Result<()> {
     world.agents.iter().try_for_each(|agent| agent.sh("systemctl stop holdfast").map(drop))?;
-    world.advance_clocks(hours)?;
+    world.advance_clocks(days)?;
     world.agents.iter().try_for_each(|agent| agent.sh("systemctl start holdfast").map(drop))?;
     for name in world.workload.dns_names("shop") {
         wait_for("the last answer", || world.workload.site_of(&name))?;
     }
+    Ok(())
+}
+
+fn expire_after(world: &mut World, days: u64) -> Result<()> {
+    stop_agents_for(world, days)?;
     let [list] = Guide::read(RUNBOOK)?.steps(1)?;
     let listed = world.operator()?.sh(&list)?;
     ensure!(listed.contains("expired"), "{listed}");

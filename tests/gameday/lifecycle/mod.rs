@@ -71,7 +71,7 @@ impl Step {
             Self::Replace => world.without_interruption(hosts::replace_all),
             Self::Move => world.without_interruption(hosts::change_address),
             Self::Alerts => world.without_interruption(|world| recovery::run_alert_runbooks(world)),
-            Self::Renew => world.without_interruption(certificates::pass_two_lifetimes),
+            Self::Renew => certificates::renew(world),
             Self::Rotate => world.without_interruption(|world| certificates::rotate(world)),
             Self::Quorum => world.with_dns(recovery::lose_quorum),
             Self::Restore => recovery::restore(world),

@@ -6,7 +6,7 @@ use holdfast_tests::package::token_in;
 use holdfast_tests::workspace;
 
 use super::server::Server;
-use super::workload::context_of;
+use super::workload::{Group, context_of};
 use super::world::{REGIONS, World};
 use super::{copy, wait_for};
 
@@ -109,10 +109,11 @@ pub(super) fn restore(world: &mut World) -> Result<()> {
     let [join, redirect] = page.steps(3)?;
     let [check] = page.steps(4)?;
     let [name_writer] = page.under("Name the writer")?;
-    world.advance_clocks(2)?;
-    wait_for("a scheduled backup of every group", || {
-        world.operator()?.sh("holdfast upgrade preflight --backup-within 1h")
-    })?;
+    // The hourly backups may predate the services. The restore must choose these among them.
+    for Group { name, .. } in &world.workload.groups {
+        let file = format!("/var/backups/holdfast/{name}.backup");
+        world.operator()?.sh(&format!("holdfast backup create {file} --in {name}"))?;
+    }
     world.collect_backups()?;
     world.agents.clear();
 

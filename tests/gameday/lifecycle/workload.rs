@@ -64,6 +64,8 @@ impl Workload {
     /// Creates the services of the manual in every group, and starts their guards.
     pub(super) fn deploy(&self, operator: &Server, package: &Path) -> Result<()> {
         let [create, _] = Guide::read("start/production-cluster")?.steps(5)?;
+        // At this interval, probes of both sites can time out while the hosts share a few cores.
+        let create = create.replace(" --interval 1s", "");
         let page = Guide::read("guides/one-writer-at-a-time")?;
         let [guard] = page.under("Guard a program")?;
         let manifest = page

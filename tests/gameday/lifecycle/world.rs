@@ -20,6 +20,7 @@ use super::{copy, wait_for};
 
 pub(super) const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 pub(super) const ZONE: &str = "svc.example.com";
+pub(super) const SECONDS_PER_DAY: u64 = 86_400;
 const RESOLVE_EVERY: Duration = Duration::from_millis(500);
 /// The lease of the guarded service in the manual.
 const LEASE: Duration = Duration::from_secs(10);
@@ -92,8 +93,8 @@ impl World {
         self.voters().next().context("no host has the CA key")
     }
 
-    pub(super) fn advance_clocks(&mut self, hours: u64) -> Result<()> {
-        self.image.clock_offset += hours * 3600;
+    pub(super) fn advance_clocks(&mut self, days: u64) -> Result<()> {
+        self.image.clock_offset += days * SECONDS_PER_DAY;
         let mut servers = self.agents.iter().chain(&self.workload.sites);
         servers.try_for_each(|server| server.set_clock_offset(self.image.clock_offset))
     }
