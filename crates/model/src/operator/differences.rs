@@ -187,7 +187,7 @@ fn standby_move_is_held(it: &Comparison<'_>) -> bool {
         Action::Edit(Edit::RemoveServer(_)) => {
             return is_diverted(it.before)
                 && it.answers_differ()
-                && blocked_by(it.new) == Some(ManualFailback)
+                && matches!(blocked_by(it.new), Some(ManualFailback | BlockReason::Paused))
                 && it.new.served(0).iter().any(|server| it.before.served(0).contains(server));
         }
         _ => false,
