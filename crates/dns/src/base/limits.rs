@@ -19,3 +19,5 @@ pub(crate) const MAX_NAME: usize = 255;
 /// The bits of a header's third byte that say whose the answer is, and that it was cut.
 pub(crate) const AA: u8 = 0x04;
 pub(crate) const TC: u8 = 0x02;
+/// The bit of the same byte that asks for recursion.
+pub(crate) const RD: u8 = 0x01;

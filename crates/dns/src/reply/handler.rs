@@ -302,6 +302,12 @@ impl Handler {
         let client = asker.client(self.next_turn(), need);
         let kind = Kind(query.query_type().into());
         let mut decided = answer::answer(published.answers(), &asked, kind, &client);
+        let referral = referral::for_resolver(published, &decided, &asked, kind, &client);
+        // The cache does not tell queries apart by their RD bit.
+        let is_same_for_all = referral.is_none();
+        if let Some(referral) = referral.filter(|_| !request.metadata.recursion_desired) {
+            decided = referral;
+        }
         if !decided.leased.iter().all(|name| published.holds_at(&name.to_wire(), decided.lease)) {
             let Some(referral) = referral::to_region(published, &decided, &asked, kind, &client)
             else {
@@ -316,7 +322,7 @@ impl Handler {
         let mut decision =
             express(metadata, &Records { asked: &name, asked_core: &asked }, &decided);
         decision.zone = zone.map(|zone| zone.zone.name.clone());
-        decision.lasting = whole && !decided.varies && decided.lease.is_none();
+        decision.lasting = whole && is_same_for_all && !decided.varies && decided.lease.is_none();
         decision.remarks.error = reason(decided.code);
         decision.remarks.scope = asker.sent_scope(decided.scope, need);
         decision

@@ -1,17 +1,60 @@
-//! Refers questions for another region's exclusive names to the agents of that region.
+//! Refers questions about another region's zone to the agents of that region.
 //!
-//! Every agent answers a region's zone from its copy, so resolvers that come through the parent zone
-//! never see the delegation. But only the region's own agents can hold its leases.
+//! A copy of that zone misses the region's failovers during a partition, and has none of its leases.
+//! So resolvers always get the parent's delegation, and have it before a partition begins. Clients
+//! that ask for recursion follow no referral, and get the copy unless it needs a lease.
 
-use holdfast_failover::answer::{self, Answer, Kind};
+use std::sync::Arc;
+
+use holdfast_failover::answer::{self, Answer, AnswerData, Code, Kind};
 use holdfast_failover::steer::Client;
 use holdfast_types::DnsName;
+use holdfast_types::spec::RecordData;
 
 use crate::view::publish::Published;
 
+/// Ends an answer with a referral where it enters a delegated zone. `None` if it enters none.
+pub(super) fn for_resolver(
+    published: &Arc<Published>,
+    copy: &Answer,
+    name: &DnsName,
+    kind: Kind,
+    client: &Client,
+) -> Option<Answer> {
+    // Secondaries read the serial before they transfer the copy.
+    if !published.is_joined() || kind == Kind::SOA && published.answers().zones.contains_key(name) {
+        return None;
+    }
+    if published.delegates(&name.to_wire()) {
+        return from_parent(published, name, kind, client);
+    }
+    if copy.code == Code::ServerFailure {
+        // A failure has none of the CNAMEs that led to it.
+        return from_parent(published, name, kind, client);
+    }
+    if matches!(kind, Kind::CNAME | Kind::ANY) {
+        return None;
+    }
+    let (last, target) = copy.answers.iter().enumerate().find_map(|(place, record)| {
+        let AnswerData::Record(RecordData::Cname(target)) = &record.data else { return None };
+        published.delegates(&target.to_wire()).then_some((place, target))
+    })?;
+    let answers = copy.answers[..=last].to_vec();
+    let mut leased = copy.leased.clone();
+    leased.retain(|name| answers.iter().any(|record| record.name == *name));
+    Some(Answer {
+        authoritative: true,
+        answers,
+        scope: copy.scope,
+        lease: copy.lease,
+        leased,
+        ..from_parent(published, target, kind, client)?
+    })
+}
+
 /// Returns the parent's referral in place of an answer whose lease this agent can never hold.
 pub(super) fn to_region(
-    published: &std::sync::Arc<Published>,
+    published: &Arc<Published>,
     withheld: &Answer,
     name: &DnsName,
     kind: Kind,
@@ -23,9 +66,17 @@ pub(super) fn to_region(
     if !withheld.leased.iter().all(is_foreign) {
         return None;
     }
-    // The global lane answers the root, which lies in no zone.
-    let global = published.lane_of(&[0])?;
-    let referral = answer::answer(global.answers(), name, kind, client);
+    from_parent(published, name, kind, client)
+}
+
+/// Returns the global group's own answer, if that is a referral.
+fn from_parent(
+    published: &Arc<Published>,
+    name: &DnsName,
+    kind: Kind,
+    client: &Client,
+) -> Option<Answer> {
+    let referral = answer::answer(published.global()?.answers(), name, kind, client);
     let refers = referral.authority.iter().any(|record| record.data.kind() == Kind::NS);
     (refers && referral.leased.is_empty()).then_some(referral)
 }

@@ -35,7 +35,7 @@ use metrics::counter;
 use tokio::time::Instant;
 
 use crate::base::class::Class;
-use crate::base::limits::{HEADER, MAX_TCP, MAX_UDP, TC};
+use crate::base::limits::{HEADER, MAX_TCP, MAX_UDP, RD, TC};
 use crate::base::metric::{self, Counters};
 use crate::base::opt::Opt;
 use crate::base::peer::{Peer, Transport};
@@ -377,6 +377,9 @@ impl Responder {
     fn write_plain(&self, asked: &PendingQuery<'_>, out: &mut Vec<u8>) -> Option<Plain> {
         let published = self.handler.published().filter(|_| self.compiled)?;
         if sign::is_of_signing(published.signers(), asked) || published.lacks(asked.name()) {
+            return None;
+        }
+        if asked.wire[2] & RD == 0 && published.delegates(asked.name()) {
             return None;
         }
         let table = published.table()?;

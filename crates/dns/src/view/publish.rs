@@ -91,8 +91,8 @@ pub struct Published {
     freshness: Arc<Freshness>,
     /// The group of the lane.
     group: GroupId,
-    /// True if this agent is not in that group.
-    is_foreign: bool,
+    /// True if this agent is not in that group. A view from disk is served before that is known.
+    foreign: Arc<AtomicBool>,
     /// The region of that group, once the register has named it.
     pub(crate) region: Arc<OnceLock<String>>,
     /// The views of the lanes, if this one joins them.
@@ -172,7 +172,12 @@ impl Published {
 
     /// Tells whether this agent is known not to be in the group of the view's lane.
     pub(crate) fn is_foreign(&self) -> bool {
-        self.is_foreign
+        self.foreign.load(Ordering::Relaxed)
+    }
+
+    /// Tells whether resolvers are referred to another region for a name in wire form.
+    pub(crate) fn delegates(&self, name: &[u8]) -> bool {
+        self.joined.as_ref().is_some_and(|joined| joined.delegates(name))
     }
 
     /// The time since which this process has served the view.
@@ -239,7 +244,7 @@ struct Shared {
     /// True while servers answer SERVFAIL although there is a view. Only the global lane's counts.
     withheld: AtomicBool,
     /// True if this agent is not in the group.
-    foreign: AtomicBool,
+    foreign: Arc<AtomicBool>,
     region: Arc<OnceLock<String>>,
     /// The names, in wire form, that the group may have declared although the view lacks them.
     doubted: ArcSwap<Vec<Vec<u8>>>,
@@ -474,7 +479,7 @@ impl Shared {
             filed: ArcSwapOption::empty(),
             overlay: ArcSwap::default(),
             withheld: AtomicBool::new(false),
-            foreign: AtomicBool::new(false),
+            foreign: Arc::default(),
             region: Arc::default(),
             doubted: ArcSwap::default(),
             unsure: ArcSwapOption::empty(),
@@ -574,7 +579,7 @@ impl Shared {
             leases: Arc::clone(&self.leases),
             freshness: Arc::clone(&self.freshness),
             group: self.group,
-            is_foreign: self.foreign.load(Ordering::Relaxed),
+            foreign: Arc::clone(&self.foreign),
             region: Arc::clone(&self.region),
             joined: None,
         }

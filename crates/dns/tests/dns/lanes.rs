@@ -15,7 +15,7 @@ use holdfast_types::spec::{RecordData, Zone};
 use holdfast_types::{GroupId, Timestamp};
 use proptest::prelude::*;
 
-use crate::fixture::{a, decode, exchange, name, query, sets, udp, zone};
+use crate::fixture::{a, decode, exchange, message, name, query, sets, udp, zone};
 use crate::sockets::{PATIENCE, exchange_udp, loopback, start};
 
 const GLOBAL: GroupId = GroupId::GLOBAL;
@@ -74,6 +74,14 @@ impl Server {
     fn ask(&mut self, owner: &str, kind: RecordType) -> Message {
         self.2.acquire();
         decode(&exchange(&mut self.2, &query(owner, kind, Some(1232)), udp()).expect("a reply"))
+    }
+
+    /// Asks as a resolver does, without the RD bit.
+    fn iterate(&mut self, owner: &str, kind: RecordType) -> Message {
+        let mut query = message(owner, kind, Some(1232));
+        query.metadata.recursion_desired = false;
+        self.2.acquire();
+        decode(&exchange(&mut self.2, &query.to_vec().expect("valid"), udp()).expect("a reply"))
     }
 
     fn host(&mut self, owner: &str) -> Result<u8, ResponseCode> {
@@ -288,6 +296,51 @@ fn only_an_agent_of_another_region_refers_to_the_holders_of_a_lease() {
     assert!(reply.answers.is_empty() && !reply.metadata.authoritative, "{reply}");
     assert_eq!(reply.authorities[0].record_type(), RecordType::NS);
     assert_eq!(reply.additionals[0].record_type(), RecordType::A);
+}
+
+/// A parent, and the zone that it delegates to the region, with this name server.
+fn nested(name_server: &str) -> Server {
+    let parent = Of::group(GLOBAL, 1).zone("hf.test", 1).owner("eu.hf.test", EU, 1);
+    let parent = parent.record("eu.hf.test", RecordData::Ns(name("a1.eu.hf.test")));
+    let parent = parent.record("a1.eu.hf.test", a(9));
+    let parent = parent.record("www.hf.test", RecordData::Cname(name("shop.eu.hf.test")));
+    let mut child = Of::group(EU, 1).zone("eu.hf.test", 2).owner("eu.hf.test", EU, 1);
+    let mut declared = Zone { name: name("eu.hf.test"), ..zone().zone.clone() };
+    declared.name_servers[0].name = name(name_server);
+    child.0.zones.insert(name("eu.hf.test"), Arc::new(ZoneAnswers::new(declared, 2)));
+    Server::of(&[parent, child.zone("eu.test", 3).owner("eu.test", EU, 1)])
+}
+
+#[test]
+fn a_resolver_gets_the_addresses_of_a_subzone_only_from_its_region() {
+    let mut server = nested("a1.eu.hf.test");
+    assert_eq!(host_in(&server.iterate("www.hf.test.", RecordType::A)), Ok(2));
+    // After a restart, the copy comes from disk before the agent knows whose it is.
+    server.0.lane(EU).0.mark_foreign();
+    for (owner, cnames, copy) in [
+        ("SHOP.eu.hf.test.", 0, Ok(2)),
+        ("www.hf.test.", 1, Ok(2)),
+        ("new.eu.hf.test.", 0, Err(ResponseCode::NXDomain)),
+    ] {
+        assert_eq!(server.host(owner), copy);
+        let reply = server.iterate(owner, RecordType::A);
+        assert_eq!(host_in(&reply), Err(ResponseCode::NoError), "{reply}");
+        assert_eq!(reply.answers.len(), cnames, "{reply}");
+        assert_eq!(reply.authorities[0].record_type(), RecordType::NS);
+        assert_eq!(reply.additionals[0].record_type(), RecordType::A);
+        assert_eq!(server.host(owner), copy, "a forwarder follows no referral");
+    }
+    for kind in [RecordType::SOA, RecordType::DS] {
+        assert!(server.iterate("eu.hf.test.", kind).metadata.authoritative, "{kind}");
+    }
+    assert_eq!(host_in(&server.iterate(SHOP, RecordType::A)), Ok(3), "it has no parent here");
+}
+
+#[test]
+fn a_subzone_that_lists_a_name_server_of_its_parent_is_answered_everywhere() {
+    let mut server = nested("ns1.example.test");
+    server.0.lane(EU).0.mark_foreign();
+    assert_eq!(host_in(&server.iterate("shop.eu.hf.test.", RecordType::A)), Ok(2));
 }
 
 #[test]

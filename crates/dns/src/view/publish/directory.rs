@@ -15,6 +15,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
+use holdfast_failover::answer::zone_of;
 use holdfast_failover::answers::{Answers, ZoneOwner};
 use holdfast_types::{DnsName, GroupId};
 
@@ -77,6 +78,27 @@ impl Directory {
             route => Some(route),
         };
         Self::new(apexes.into_iter().filter_map(|at| Some((at.clone(), route(at)?))).collect())
+    }
+
+    /// The zones of other regions that lie below a global zone, and share no name server with it.
+    ///
+    /// A shared name server must answer: resolvers stop asking one that refers them to itself.
+    pub(super) fn delegated(&self, views: &Views) -> Self {
+        let Some(global) = views.get(&GroupId::GLOBAL) else { return Self::default() };
+        let mut routes = BTreeMap::new();
+        for view in views.values().filter(|view| view.is_foreign()) {
+            for child in view.answers.zones.values().map(|answers| &answers.zone) {
+                let Some(parent) = zone_of(&global.answers, &child.name) else { continue };
+                let mut above = parent.zone.name_servers.iter();
+                let shares_server =
+                    above.any(|one| child.name_servers.iter().any(|own| own.name == one.name));
+                let route = Route::Lane(view.group);
+                if !shares_server && self.routes.get(&child.name) == Some(&route) {
+                    routes.insert(child.name.clone(), route);
+                }
+            }
+        }
+        Self::new(routes)
     }
 
     /// The view with the latest data of an apex whose owner's lane lacks it.

@@ -25,6 +25,8 @@ pub(super) type Views = BTreeMap<GroupId, Arc<Published>>;
 pub(super) struct Joined {
     pub(super) views: Views,
     pub(super) directory: Arc<Directory>,
+    /// The zones for which resolvers are referred to another region.
+    delegated: Directory,
     /// True if some names have no view, or one from disk. Otherwise queries need not look.
     pub(super) is_partial: bool,
 }
@@ -35,7 +37,8 @@ impl Joined {
         let is_whole = views.contains_key(&GroupId::GLOBAL)
             && views.values().all(is_live)
             && directory.routes.values().all(|route| matches!(route, Route::Lane(_)));
-        Self { views, directory, is_partial: !is_whole }
+        let delegated = directory.delegated(&views);
+        Self { views, directory, delegated, is_partial: !is_whole }
     }
 
     /// Joins views. `before` is the view that queries got so far.
@@ -143,6 +146,10 @@ impl Joined {
             Some(route) => self.view(route),
             None => self.views.get(&GroupId::GLOBAL),
         }
+    }
+
+    pub(super) fn delegates(&self, name: &[u8]) -> bool {
+        !self.delegated.routes.is_empty() && self.delegated.find(name).is_some()
     }
 
     /// Tells whether the views of some lane are no longer fresh.

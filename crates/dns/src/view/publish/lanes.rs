@@ -189,6 +189,7 @@ impl Publisher {
     /// Says that this agent is not in the lane's group. Updates of its zones are refused here.
     pub fn mark_foreign(&self) {
         self.shared.foreign.store(true, Ordering::Relaxed);
+        self.lanes.renew();
     }
 }
 
