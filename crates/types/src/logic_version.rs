@@ -236,7 +236,8 @@ pub const OVERRIDE_RECORDS: u32 = 19;
 pub const REGION_QUORUM_GUARD: u32 = 19;
 /// A region group can own a zone below one of the global group, which delegates it.
 pub const REGION_SUBZONES: u32 = 19;
-/// The first join from a third region turns on `evacuate_by_others`.
+/// The first join from a third region turns on `evacuate_by_others`, which does not hold a region
+/// group's plan for its own region.
 pub const THIRD_REGION_DEFAULTS: u32 = 19;
 /// The certificates in use are recorded, credentials alert before they expire, and a revocation can
 /// cover a key or a holder.

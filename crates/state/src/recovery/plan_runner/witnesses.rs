@@ -9,11 +9,22 @@ use alloc::collections::BTreeMap;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::region_health::Sight;
 use holdfast_types::id::RegionName;
+use holdfast_types::logic_version::THIRD_REGION_DEFAULTS;
 
 use crate::State;
 use crate::failover::reroutes::sights_on;
 
 impl State {
+    /// Returns `true` if other regions must confirm that this one is down.
+    ///
+    /// A region's own group inherits the setting, but no other region observes its services.
+    pub(super) fn needs_witnesses(&self, region: &RegionName) -> bool {
+        let is_own_group = self.data.logic_version >= THIRD_REGION_DEFAULTS
+            && self.data.group.is_regional()
+            && self.data.agents.values().all(|one| one.agent.region == *region);
+        self.data.settings.evacuate_by_others && !is_own_group
+    }
+
     /// Returns `true` if more than half of the other regions see a region's dead endpoints down.
     ///
     /// A region confirms if it votes down on 90 % of those that are probed.

@@ -121,6 +121,24 @@ fn only_most_other_regions_evacuate_a_region_if_the_group_asks_for_that() {
 }
 
 #[test]
+fn only_its_own_group_evacuates_a_region_without_witnesses() {
+    for (group, starts) in [(GroupId::GLOBAL, false), (GroupId(2), true)] {
+        let mut site = Site::with((0..10).map(|number| declared(&format!("s{number}"))).collect());
+        let on = SettingsChange { evacuate_by_others: Some(true), ..Default::default() };
+        site.must(Command::ChangeSettings(on));
+        // The only observer is in `us`.
+        site.plan(
+            "leave",
+            json!({ "region": "us", "trigger": "auto", "steps": [{ "type": "drain" }] }),
+        );
+        site.state = State::restore(crate::Snapshot { group, ..site.state.snapshot().clone() });
+        site.see("s", &["us"], ObserverState::Down);
+        site.pass(MINUTE);
+        assert_eq!(site.state.data.runs.len(), usize::from(starts), "group {group}");
+    }
+}
+
+#[test]
 fn an_evacuation_starts_when_the_last_witness_agrees() {
     let mut site = watched_by_three(true);
     for id in [1, 2] {
