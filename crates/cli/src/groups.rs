@@ -45,7 +45,7 @@ use crate::survey::cluster_of;
 const SLOW: Duration = Duration::from_millis(300);
 /// How long finished groups wait for a slow one, so that their order is usually the same.
 const SHOWN_AFTER: Duration = Duration::from_secs(1);
-/// How long a region group may take to show that it is there.
+/// How long a region group may take to show that it is there, unless a timeout was chosen.
 const PRESENT_WITHIN: Duration = Duration::from_millis(2500);
 /// Commands that print stored texts, in which advice stays as it was written.
 const VERBATIM: [&str; 11] = [
@@ -185,8 +185,17 @@ async fn show_early(
 /// Does work in the global group, and beside it in each region group. Returns what came of it, the global group first.
 ///
 /// Where the client names a group, that is the only one.
-pub(crate) async fn in_all<T>(
+pub(crate) fn in_all<T>(
     client: &Client,
+    work: impl AsyncFn(Client) -> Result<T, Failure>,
+) -> impl Future<Output = Vec<(String, Result<T, Failure>)>> {
+    in_all_within(client, presence_limit, work)
+}
+
+/// As [`in_all`], with another limit for the first response of a region group.
+pub(crate) async fn in_all_within<T>(
+    client: &Client,
+    limit: fn(&Client) -> Duration,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
 ) -> Vec<(String, Result<T, Failure>)> {
     let done = CancellationToken::new();
@@ -199,7 +208,7 @@ pub(crate) async fn in_all<T>(
     let regions = async {
         done.run_until_cancelled(learn_groups(client)).await;
         join_all(client.other_groups().into_iter().map(async |name: String| {
-            let came = match present(client, &name).await {
+            let came = match present_within(client, &name, limit(client)).await {
                 Ok(group) => work(group.one_of_all()).await,
                 Err(failure) => Err(failure),
             };
@@ -227,12 +236,19 @@ async fn learn_groups(client: &Client) {
     }
 }
 
+fn presence_limit(client: &Client) -> Duration {
+    if client.is_limited() { client.timeout() } else { PRESENT_WITHIN + client.leeway() }
+}
+
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
 pub(crate) async fn present(client: &Client, name: &str) -> Result<Client, Failure> {
+    present_within(client, name, presence_limit(client)).await
+}
+
+async fn present_within(client: &Client, name: &str, within: Duration) -> Result<Client, Failure> {
     let group = client.in_group(name).with_as_of(AsOf::default());
     let what = "reach the group";
     let look = rpc!(group.call(what), cluster.get_cluster(pb::GetClusterRequest::default()));
-    let within = PRESENT_WITHIN + client.leeway();
     let Ok(seen) = tokio::time::timeout(within, look).await else {
         let message = format!("cannot reach the group within {}ms", within.as_millis());
         return Err(Failure::new(Exit::Unavailable, message));

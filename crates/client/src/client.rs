@@ -245,6 +245,11 @@ impl Client {
         Self { is_limited: true, ..self }
     }
 
+    /// Whether its timeout was chosen, so that no default replaces it.
+    pub fn is_limited(&self) -> bool {
+        self.is_limited
+    }
+
     /// How long a call may take.
     pub fn timeout(&self) -> Duration {
         self.timeout
@@ -425,8 +430,8 @@ impl Client {
         };
         let said = tokio::time::timeout(limit, asking).await.ok();
         match &said {
-            Some(Ok(response)) => self.hear(response.metadata()),
-            Some(Err(status)) => self.hear(status.metadata()),
+            Some(Ok(response)) => self.hear_from(&member.address, response.metadata()),
+            Some(Err(status)) => self.hear_from(&member.address, status.metadata()),
             None => {}
         }
         let speaks_tls = match &said {

@@ -267,3 +267,19 @@ fn removing_a_region_names_the_incidents_that_stay_open() {
     let text = ends(sandbox, "region remove eu", 0);
     assert!(text.contains("has not resolved ServiceDown/cart, which"), "{text}");
 }
+
+#[test]
+fn an_export_reaches_a_region_behind_silent_agents() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = start(sandbox);
+    let silent = [(); 5].map(|()| std::net::TcpListener::bind("127.0.0.1:0").expect("a free port"));
+    let path = sandbox.dir.path().join("context.toml");
+    let mut context: toml::Table =
+        std::fs::read_to_string(&path).expect("it exists").parse().expect("TOML");
+    let endpoints = context["endpoints"].as_array_mut().expect("a list");
+    for listener in &silent {
+        endpoints.insert(0, listener.local_addr().expect("bound").to_string().into());
+    }
+    std::fs::write(path, context.to_string()).expect("writable");
+    assert!(ends(sandbox, "export", 0).contains("www.cart.test"));
+}

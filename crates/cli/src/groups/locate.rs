@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::PRESENT_WITHIN;
+use super::presence_limit;
 use crate::client::{Client, alerts, approvals, drills, incidents, plans, resources, retention};
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -130,7 +130,7 @@ impl BareId {
             let asked = group.call_harmless("look up an id", async |channel| {
                 self.ask(group, channel, consistency.into()).await
             });
-            let Ok(said) = timeout(group.within(PRESENT_WITHIN), asked).await else {
+            let Ok(said) = timeout(presence_limit(group), asked).await else {
                 return Ok(None);
             };
             match said {

@@ -4,7 +4,7 @@
 //! cluster without any costs no further request, and an older agent ignores all of it.
 
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
@@ -36,6 +36,8 @@ pub(super) struct GroupTarget {
     is_one_of_all: bool,
     /// The region groups, as the last answer that named any has them.
     heard: Arc<watch::Sender<Vec<String>>>,
+    /// The agent that responded last, for any group and even with a refusal.
+    responder: Arc<Mutex<Option<String>>>,
     told: Arc<GroupHints>,
     /// Whether the user was warned that monitoring is stopped.
     warned_of_stop: Arc<AtomicBool>,
@@ -50,7 +52,10 @@ impl Client {
         client.connection.group = Some(name.to_owned());
         client.aim.told = Arc::default();
         // Each group has its own members that answer well.
-        client.preferred = Arc::new(Mutex::new(Some(self.last_asked())));
+        let first = [&self.preferred, &self.aim.responder]
+            .into_iter()
+            .find_map(|known| known.lock().unwrap_or_else(PoisonError::into_inner).clone());
+        client.preferred = Arc::new(Mutex::new(first));
         client.answered = Arc::new(AtomicBool::new(self.answered.load(Ordering::Relaxed)));
         client
     }
@@ -149,6 +154,15 @@ impl Client {
                 metadata.insert(header, value);
             }
         }
+    }
+
+    /// Remembers an agent that names region groups, so that their clients skip the dead ones before it.
+    pub(super) fn hear_from(&self, address: &str, metadata: &MetadataMap) {
+        if metadata.contains_key(GROUPS_METADATA) {
+            *self.aim.responder.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(address.to_owned());
+        }
+        self.hear(metadata);
     }
 
     pub(super) fn hear(&self, metadata: &MetadataMap) {

@@ -388,3 +388,27 @@ async fn a_discovered_address_gets_no_request_before_it_has_named_the_cluster() 
     let failure = rpc!(client.call("ask"), status.get_status(message)).await.expect_err("nobody");
     assert_eq!((failure.problems().count(), failure.is_open()), (2, false), "{failure}");
 }
+
+/// An agent whose global group has lost its quorum.
+struct RegionOnly;
+
+impl Member for RegionOnly {
+    fn status(&self, _: Request<pb::GetStatusRequest>) -> Told {
+        let mut refusal = Status::unavailable("no quorum");
+        let header = holdfast_wire::pb::metadata::GROUPS_METADATA;
+        refusal.metadata_mut().insert(header, MetadataValue::from_static("eu"));
+        Err(refusal)
+    }
+}
+
+#[tokio::test]
+async fn a_region_is_asked_first_at_the_agent_that_named_it() {
+    let survivor = serve(RegionOnly).await;
+    let members = vec![nobody().await, survivor.clone()];
+    let connection = Connection { members, security: Security::Plaintext, group: None };
+    let client = Client::new(connection, RequestId(7), Duration::from_secs(5)).expect("usable");
+    let global = client.in_group("global");
+    let message = pb::GetStatusRequest::default();
+    rpc!(global.call("show the status"), status.get_status(message)).await.expect_err("no quorum");
+    assert_eq!(client.in_group("eu").last_asked(), survivor);
+}
