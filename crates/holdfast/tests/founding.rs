@@ -175,6 +175,7 @@ fn a_join_names_the_delegation_of_its_regions_zone() {
     let ns1 = Host::new(&sandbox, "ns1", "eu");
     let _first = ns1.set_up("init");
     ns1.succeeds("region add eu --zone eu.example.test");
+    refused(&ns1.run("region add eu --zone a.eu.example.test"), "--zone outside eu.example.test");
     let join = "join --token-file ns1/join.token";
     let ns2 = Host::new(&sandbox, "ns2", "eu");
     let _second = ns2.set_up(join);

@@ -25,14 +25,18 @@ pub(super) async fn check(
         return Err(Failure::new(Exit::Blocked, problem)
             .next("upgrade every agent, then run: holdfast cluster finalize-upgrade"));
     }
-    let mut regions = register.regions().into_iter();
-    match regions.find(|other| register.zones_of(other).contains(&zone.as_str())) {
-        Some(owner) if owner == region => return Ok(()),
-        Some(owner) => {
-            let problem = format!("zone {zone} belongs to region {owner}");
-            return Err(Failure::new(Exit::Blocked, problem).next("choose another --zone"));
+    // The global group would advise asking the owner, but this command cannot be sent there.
+    for owner in register.regions() {
+        let mut owned = register.zones_of(owner).into_iter().flat_map(str::parse::<DnsName>);
+        let Some(apex) = owned.find(|apex| zone.is_within(apex)) else { continue };
+        if apex == *zone && owner == region {
+            return Ok(());
         }
-        None => {}
+        let problem = format!(
+            "cannot give {zone} to region {region}: region {owner} already owns zone {apex}"
+        );
+        let next = format!("choose a --zone outside {apex}");
+        return Err(Failure::new(Exit::Blocked, problem).next(next));
     }
     let client = fresh(client);
     let message =
