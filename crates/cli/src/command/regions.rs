@@ -13,8 +13,8 @@ use futures_util::FutureExt as _;
 use holdfast_types::{DnsName, RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
-pub(crate) use self::groups::{await_member, check_may_leave};
-pub(crate) use self::host_changes::host_change_warnings;
+pub(crate) use self::groups::check_may_leave;
+pub(crate) use self::host_changes::{host_change_warnings, settle_joined_host};
 use super::recovery::plan::{StartArgs, evacuate};
 use crate::session::{Outcome, Session};
 

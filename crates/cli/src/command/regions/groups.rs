@@ -162,17 +162,19 @@ pub(super) async fn formed(
 /// Waits until a new agent has its place in its region's group. Returns a warning if that is late.
 ///
 /// A group without a quorum admits nobody before it is rebuilt or restored, so it is not waited for.
-pub(crate) async fn await_member(client: &Client, region: &str, name: &str) -> Option<String> {
-    let client = client.in_group(GLOBAL_NAME);
-    let register = Register::read(&client, pb::Consistency::Stale).await.ok()?;
-    register.group(region)?;
+pub(super) async fn await_member(
+    client: &Client,
+    register: &Register,
+    region: &str,
+    name: &str,
+) -> Option<String> {
     let may_vote =
         |one: &&pb::Member| one.roles.is_empty() || one.roles.iter().any(|role| role == "voter");
     let votes =
         RegionGroup::votes_among(register.members_of(region).into_iter().filter(may_vote).count());
     let mut polling = Polling::within(FORMING);
     while !polling.is_over() {
-        let seen = register.leader_view(&client, region).await.filter(|seen| seen.quorum)?;
+        let seen = register.leader_view(client, region).await.filter(|seen| seen.quorum)?;
         let own = seen.members.iter().find(|one| one.name == name);
         if !seen.joint && own.is_some_and(|own| own.voter || voters(&seen).len() >= votes) {
             return None;

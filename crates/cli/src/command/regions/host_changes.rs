@@ -3,18 +3,34 @@
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_wire::pb::v1 as pb;
 
+use super::groups::await_member;
 use super::register::Register;
 use crate::client::Client;
 
 /// Warns of a group without a quorum, and of zones whose delegation is outside the cluster.
 pub(crate) async fn host_change_warnings(client: &Client, region: &str) -> Vec<String> {
     let client = client.in_group(GLOBAL_NAME);
-    let register = Register::read(&client, pb::Consistency::Stale).await.ok();
-    let Some(register) = register.filter(|register| register.group(region).is_some()) else {
-        return Vec::new();
-    };
+    let Some(register) = register_with(&client, region).await else { return Vec::new() };
+    warnings(&client, &register, region).await
+}
+
+/// Waits until a new host has its place in its region's group, and returns what is left to do.
+pub(crate) async fn settle_joined_host(client: &Client, region: &str, name: &str) -> Vec<String> {
+    let client = client.in_group(GLOBAL_NAME);
+    let Some(register) = register_with(&client, region).await else { return Vec::new() };
+    let late = await_member(&client, &register, region, name).await;
+    late.into_iter().chain(warnings(&client, &register, region).await).collect()
+}
+
+/// Reads the register, if the region has a group.
+async fn register_with(client: &Client, region: &str) -> Option<Register> {
+    let register = Register::read(client, pb::Consistency::Stale).await.ok()?;
+    register.group(region).is_some().then_some(register)
+}
+
+async fn warnings(client: &Client, register: &Register, region: &str) -> Vec<String> {
     let mut warnings = Vec::new();
-    if !register.views(&client, region).await.iter().any(|view| view.quorum) {
+    if !register.views(client, region).await.iter().any(|view| view.quorum) {
         warnings.push(format!(
             "the group of region {region} has no quorum; if `holdfast region list` still shows \
              that in a minute, see docs/runbooks/region-quorum-lost.md"

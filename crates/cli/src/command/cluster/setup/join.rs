@@ -21,7 +21,7 @@ use super::host::Host;
 use super::{CheckConfig, failed, progress, removal, zone};
 use crate::client::{Client, rpc};
 use crate::command::access::ca::{CERT_MODE, KEY_MODE};
-use crate::command::regions::await_member;
+use crate::command::regions::settle_joined_host;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
@@ -61,10 +61,10 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     // Once finished, the zones are the operator's.
     let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
     let (zones, left_out) = zone::serve(&client, &seen.members, &host.name, &glue).await?;
-    let late = await_member(&client, &host.region, &host.name).await;
     files.finish()?;
     third_region(&seen, &host.region).iter().for_each(|text| progress(text));
     let lost_regions = super::restore::region(&args.restore, &files, &host, &seen, session).await?;
+    let of_region = settle_joined_host(&client, &host.region, &host.name).await;
 
     let voters = seen.members.iter().filter(|member| member.voter).count();
     let votes = seen.members.iter().any(|member| member.name == host.name && member.voter);
@@ -96,7 +96,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
         "context": files.path(files::CONTEXT).display().to_string(),
         "records": records,
     });
-    let page = Page::line(data, text).warnings(no_vote).warnings(late).warnings(left_out);
+    let page = Page::line(data, text).warnings(no_vote).warnings(of_region).warnings(left_out);
     session.finish(&page.warnings(lost_regions).warnings(zone::private_glue(&zones)))
 }
 
@@ -252,6 +252,7 @@ async fn settled(client: &Client, name: &str) -> Result<pb::GetClusterResponse, 
     // The new agent is a member before it has applied the log, and until then it lists no token.
     let opened_by = leader_view(client).await?.committed_index;
     loop {
+        client.begin_again();
         let message = pb::GetCredentialsRequest {};
         let known = rpc!(client.call("read the tokens"), credentials.get_credentials(message));
         let is_closed = known.await.is_ok_and(|known| {

@@ -98,12 +98,10 @@ pub(super) async fn region(
         let backups = read(args, &keys, &seen.cluster)?;
         regions::restore::run(&client, Some(&host.region), &backups, &args.into(), session).await?;
     }
-    let mut warnings = Vec::new();
-    if seen.generation > 0 {
-        warnings = regions::restore::pending(&client).await?;
+    if seen.generation == 0 {
+        return Ok(Vec::new());
     }
-    warnings.extend(regions::host_change_warnings(&client, &host.region).await);
-    Ok(warnings)
+    regions::restore::pending(&client).await
 }
 
 /// Reads the newest backups. Errors: one lacks audit records, or has secrets that the keys do not open.

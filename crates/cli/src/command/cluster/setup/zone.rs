@@ -33,6 +33,7 @@ pub(super) async fn serve(
     agent: &str,
     addresses: &[IpAddr],
 ) -> Result<(Vec<Zone>, Vec<String>), Failure> {
+    let client = &client.apart();
     let message = pb::ListZonesRequest::default();
     let listed = rpc!(client.settle("list the zones"), registry.list_zones(message)).await?;
     let mut zones = Vec::new();
