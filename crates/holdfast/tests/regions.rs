@@ -283,3 +283,29 @@ fn an_export_reaches_a_region_behind_silent_agents() {
     std::fs::write(path, context.to_string()).expect("writable");
     assert!(ends(sandbox, "export", 0).contains("www.cart.test"));
 }
+
+#[test]
+fn doctor_asks_for_a_receiver_and_for_anchors_once_they_can_matter() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = sandbox.start();
+    until(sandbox, "region add eu --zone eu.test", "");
+    let zone = "{ apiVersion: holdfast/v1, kind: Zone, metadata: { name: eu.test }, spec: {} }";
+    let records = zone.replace("{}", "{ records: [{ name: mail, type: A, data: 192.0.2.1 }] }");
+    let unplaced = SITE.replace("NAME", "eu");
+    let placed = unplaced.replace("name: two,", "name: two, region: eu,");
+    for (manifest, expected) in [
+        (zone, [false, false]),
+        (records.as_str(), [true, false]),
+        (unplaced.as_str(), [true, true]),
+        (placed.as_str(), [true, false]),
+    ] {
+        std::fs::write(sandbox.dir.path().join("site.yaml"), manifest).expect("writable");
+        ends(sandbox, "apply -f site.yaml", 0);
+        let found = json(sandbox, "doctor --quick --in eu").to_string();
+        assert_eq!(
+            ["pages no one", "probe.anchors"].map(|it| found.contains(it)),
+            expected,
+            "{found}"
+        );
+    }
+}

@@ -35,14 +35,12 @@ pub(super) async fn list(client: &Client) -> Result<Vec<pb::Alert>, Failure> {
 }
 
 /// Reports the critical alerts that fire, and whether an alert could reach a receiver.
-pub(super) async fn check(client: &Client, has_services: bool) -> Vec<Finding> {
+pub(super) async fn check(client: &Client, is_in_use: bool) -> Vec<Finding> {
     let client = &client.apart();
     let firing = list(client).await.map(|alerts| critical(&alerts));
     vec![
         firing.unwrap_or_else(|failure| unread("alerts", &failure)),
-        receivers(client, has_services)
-            .await
-            .unwrap_or_else(|failure| unread("receivers", &failure)),
+        receivers(client, is_in_use).await.unwrap_or_else(|failure| unread("receivers", &failure)),
     ]
 }
 
@@ -71,16 +69,16 @@ fn critical(firing: &[pb::Alert]) -> Finding {
     }
 }
 
-async fn receivers(client: &Client, has_services: bool) -> Result<Finding, Failure> {
+async fn receivers(client: &Client, is_in_use: bool) -> Result<Finding, Failure> {
     const CHECK: &str = "receivers";
     let routes = declared(client, ResourceKind::AlertRoute).await?;
     if routes.iter().any(|spec| matches!(spec, ResourceSpec::AlertRoute(it) if has_receiver(it))) {
         return Ok(Finding::ok(CHECK, "a route sends alerts to a receiver"));
     }
     Ok(match declared(client, ResourceKind::Receiver).await?.is_empty() {
-        true if !has_services => Finding {
+        true if !is_in_use => Finding {
             next: Some("create a Receiver and an AlertRoute with the first service".to_owned()),
-            ..Finding::ok(CHECK, "no receiver is configured, and there is no service yet")
+            ..Finding::ok(CHECK, "no receiver is configured, and there is no service or record yet")
         },
         true => Finding::warning(
             CHECK,

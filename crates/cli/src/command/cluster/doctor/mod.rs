@@ -115,7 +115,11 @@ impl Finding {
 }
 
 /// Judges the overview of all services.
-async fn of_services(source: &crate::client::Client, now_ms: u64) -> Vec<Finding> {
+async fn of_services(
+    source: &crate::client::Client,
+    has_records: bool,
+    now_ms: u64,
+) -> Vec<Finding> {
     let overview = match services::overview(source).await {
         Ok(overview) => overview,
         Err(finding) => return vec![finding],
@@ -129,7 +133,7 @@ async fn of_services(source: &crate::client::Client, now_ms: u64) -> Vec<Finding
     }
     findings.extend(abstentions::judge(&overview));
     findings.extend(alerts::judge(&overview));
-    findings.extend(alerts::check(source, !overview.services.is_empty()).await);
+    findings.extend(alerts::check(source, has_records || !overview.services.is_empty()).await);
     findings
 }
 
@@ -156,15 +160,17 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);
     let source = source.as_ref().unwrap_or(&client);
-    findings.extend(of_services(source, now.0).await);
+    let listed = zone::list(&client.apart(), true).await;
+    let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
+    let has_records =
+        zones.iter().any(|zone| zone.records > 0 || zone.dynamic > 0 || zone.copy.is_some());
+    findings.extend(of_services(source, has_records, now.0).await);
     let off = safety::switches_off(&source.apart()).await.into_iter();
     findings.extend(off.map(|(text, next)| Finding::warning("services", text, next)));
     findings.extend(guardrails::judge(&mut source.apart(), &survey.cluster).await);
     findings.extend(plans::judge(&source.apart()).await);
     findings.extend(backups::judge(&source.apart(), &survey).await);
     findings.extend(retention::judge(&source.apart()).await);
-    let listed = zone::list(&client.apart(), true).await;
-    let zones = listed.as_ref().map(|answer| answer.zones.clone()).unwrap_or_default();
     findings.extend(zones::judge(listed));
     findings.extend(name_servers::judge(&survey, &zones).await);
     findings.extend(owners::judge(&source.apart()).await);

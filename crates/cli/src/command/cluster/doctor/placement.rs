@@ -33,7 +33,13 @@ pub(super) async fn judge(client: &Client, survey: &Survey) -> Vec<Finding> {
     let told: Vec<&pb::Node> =
         answered(survey).filter_map(|(_, answer)| answer.node.as_ref()).collect();
     if !probes_only_its_region(client, &survey.cluster).await {
-        findings.extend(anchors(members, &told));
+        let mut finding = anchors(members, &told);
+        if GroupId(survey.cluster.group).is_regional()
+            && let Some(next) = finding.as_mut().and_then(|finding| finding.next.as_mut())
+        {
+            next.push_str("; or, if all pools are in this region, set their `region`");
+        }
+        findings.extend(finding);
     }
     findings.extend(told.iter().filter_map(|node| silent_anchors(node)));
     findings.extend(
@@ -49,8 +55,9 @@ async fn probes_only_its_region(client: &Client, group: &pb::GetClusterResponse)
         return false;
     };
     let Ok(services) = declared(&mut client.apart(), "", true).await else { return false };
-    let pools = services.iter().flat_map(|service| &service.pools);
-    pools.filter_map(|pool| pool.region.as_ref()).all(|region| region.as_str() == member.region)
+    // A pool without a region may be anywhere.
+    let mut pools = services.iter().flat_map(|service| &service.pools);
+    pools.all(|pool| pool.region.as_ref().is_some_and(|region| region.as_str() == member.region))
 }
 
 /// A member whose own configuration names another region than the one it was added for.
