@@ -54,6 +54,7 @@ agents:
     # Names of further ports to publish, such as dns-tls, dns-https or dns-quic.
     extraPorts: []
     # The Nth item pins the address of the Nth agent: { loadBalancerIP: IP, annotations: {} }.
+    # loadBalancerIP becomes its glue record. If annotations pin the address, repeat it as `addresses: [IP]`.
     perAgent: []
 
 # docs/guides/register-from-kubernetes.md

@@ -115,6 +115,8 @@ struct RawMember {
     peer: String,
     api: String,
     votes: Option<bool>,
+    #[serde(default)]
+    public_addresses: Vec<IpAddr>,
 }
 
 #[derive(Debug, Default, Deserialize)]
@@ -253,7 +255,8 @@ fn duration(key: &str, text: Option<&String>, default: Duration) -> Result<Durat
 }
 
 impl Raw {
-    pub(super) fn check(self, base: &Path) -> Result<AgentConfig, Problem> {
+    pub(super) fn check(mut self, base: &Path) -> Result<AgentConfig, Problem> {
+        self.node.default_to_member(&self.cluster);
         let listen = self.listen.check()?;
         let calls = RawCalls {
             cert: self.tls.calls_cert.clone(),
@@ -342,6 +345,14 @@ fn require_loopback(listen: &Listen) -> Result<(), Problem> {
 }
 
 impl RawNode {
+    /// Agents that share one file have their public addresses in `cluster.members`.
+    fn default_to_member(&mut self, cluster: &RawCluster) {
+        let own = cluster.members.iter().find(|member| member.name == self.name);
+        if let Some(own) = own.filter(|_| self.public_addresses.is_empty()) {
+            self.public_addresses.clone_from(&own.public_addresses);
+        }
+    }
+
     fn check(self, base: &Path, cluster: &Cluster) -> Result<Node, Problem> {
         let name = self.name.parse().map_err(|e| problem("node.name", e))?;
         let member = cluster.members.iter().find(|member| member.name == name);
@@ -390,20 +401,17 @@ impl RawNode {
             roles,
             data_dir,
             pages_dir,
-            public_addresses: public_addresses(self.public_addresses)?,
+            public_addresses: public_addresses("node.public_addresses", self.public_addresses)?,
             user: self.user,
             group: self.group,
         })
     }
 }
 
-fn public_addresses(all: Vec<IpAddr>) -> Result<Vec<IpAddr>, Problem> {
+fn public_addresses(key: &str, all: Vec<IpAddr>) -> Result<Vec<IpAddr>, Problem> {
     let most = holdfast_types::spec::NameServer::MAX_AGENT_ADDRESSES;
     if all.len() > most || all.iter().any(|one| one.is_unspecified() || one.is_multicast()) {
-        return Err(problem(
-            "node.public_addresses",
-            format!("give at most {most} unicast addresses"),
-        ));
+        return Err(problem(key, format!("give at most {most} unicast addresses")));
     }
     Ok(all)
 }
@@ -451,6 +459,7 @@ impl RawCluster {
             if members.iter().any(|member| member.peer == peer) {
                 return Err(problem(&key, format!("the address {peer} is used twice")));
             }
+            public_addresses(&format!("{key}.public_addresses"), raw.public_addresses)?;
             members.push(InitialMember {
                 id: AgentId(place as u64 + 1),
                 name,

@@ -37,6 +37,16 @@ fn reads_a_whole_file() {
 }
 
 #[test]
+fn public_addresses_default_to_those_of_the_agents_own_member() {
+    let listed = GOOD.replace(":7444\" }", ":7444\", public_addresses = ['192.0.2.1'] }");
+    let own = listed.replace("[listen]", "public_addresses = ['192.0.2.2']\n[listen]");
+    let other = listed.replacen("eu-1", "eu-2", 1);
+    for (text, expected) in [(listed, "[192.0.2.1]"), (own, "[192.0.2.2]"), (other, "[]")] {
+        assert_eq!(format!("{:?}", parse(&text).expect("valid").node.public_addresses), expected);
+    }
+}
+
+#[test]
 fn an_unknown_key_is_named_with_its_place() {
     let error = parse(&GOOD.replace("data_dir", "datadir")).expect_err("refused").to_string();
     assert!(error.contains("line 4, column 1") && error.contains("datadir"), "{error}");

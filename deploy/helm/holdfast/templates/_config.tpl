@@ -2,6 +2,15 @@
 {{- define "holdfast.settings" -}}
 {{- $agents := .Values.agents }}
 {{- $settings := include "holdfast.defaults" $agents | fromYaml }}
+{{- /* Images before 0.3 derive no glue, and refuse the key. */}}
+{{- if and $agents.publicDns.enabled (not (regexMatch "^v?0\\.[12]\\." (.Values.image.tag | default ""))) }}
+  {{- range $n, $own := $agents.publicDns.perAgent }}
+    {{- $public := $own.addresses | default (list $own.loadBalancerIP | compact) }}
+    {{- if and $public (lt $n (len $agents.addresses)) }}
+      {{- $_ := set (index $settings.cluster.members $n) "public_addresses" $public }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- if and $agents.extraConfig (include "holdfast.parsesToml" .) }}
   {{- /* Through `tpl`, because an older Helm refuses a chart that names an unknown function. */}}
   {{- $extra := tpl "{{ fromToml .Values.agents.extraConfig | toJson }}" . | fromJson }}

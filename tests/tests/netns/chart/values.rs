@@ -164,3 +164,19 @@ fn unusable_listeners_are_refused() {
         assert!(format!("{error:#}").contains(expected), "{values}: {error:#}");
     }
 }
+
+#[test]
+fn pinned_load_balancers_become_public_addresses() -> Result<()> {
+    let pinned = "agents: { publicDns: { enabled: true, \
+                  perAgent: [{ loadBalancerIP: 192.0.2.1 }, { addresses: [192.0.2.2] }, {}] } }";
+    for (values, expected) in [
+        (pinned.to_owned(), json!([["192.0.2.1"], ["192.0.2.2"], null])),
+        (pinned.replace("true", "false"), json!([null, null, null])),
+        (format!("{pinned}\nimage: {{ tag: 0.2.0 }}"), json!([null, null, null])),
+    ] {
+        let members = &render(CHART, &values)?["config"]["cluster"]["members"];
+        let public = [0, 1, 2].map(|place: usize| &members[place]["public_addresses"]);
+        assert_eq!(json!(public), expected, "{values}");
+    }
+    Ok(())
+}

@@ -230,7 +230,7 @@ fn bounds(key: &str, value: &str) -> Vec<(Value, bool)> {
             "decision.tokens" | "decision.haproxy_tokens" => {
                 "60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752"
             }
-            "node.public_addresses" => "192.0.2.1",
+            "node.public_addresses" | "cluster.members[].public_addresses" => "192.0.2.1",
             _ => "192.0.2.1:53",
         };
         let most: usize = most.parse().expect("a number");
