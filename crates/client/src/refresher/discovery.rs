@@ -270,4 +270,25 @@ mod tests {
         let restored = Report { generation: 1, ..report(3, "a x") };
         assert_eq!(learn(known, "a", &restored, "a x"), "a x");
     }
+
+    #[test]
+    fn a_restarted_client_starts_with_the_stored_members() {
+        let security = crate::connection::Security::Plaintext;
+        let connection = Connection { members: words("127.0.0.1:1"), security, group: None };
+        let settings = Settings {
+            discovers: true,
+            local_members: Vec::new(),
+            store: Store::default(),
+            report: |_| (),
+        };
+        let mut first = Discovery::load(&connection, &settings, Arc::default());
+        learn(&mut first.known, "127.0.0.1:1", &report(1, "127.0.0.1:2"), "127.0.0.1:2");
+        settings.store.write(&first.name, &serde_json::to_string(&first.known).unwrap());
+
+        let second = Discovery::load(&connection, &settings, Arc::default());
+        assert_eq!(
+            second.roster.lock().addresses(&connection.members),
+            ["127.0.0.1:2", "127.0.0.1:1"]
+        );
+    }
 }

@@ -229,3 +229,38 @@ fn other_hosts(state: &State) -> u32 {
     let members = u32::try_from(state.snapshot().membership.members.len()).unwrap_or(u32::MAX);
     members.saturating_sub(1).min(ReusableToken::MOST_USES)
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_state::Snapshot;
+    use holdfast_state::access::inventory::KnownCertificate;
+    use holdfast_types::GroupId;
+    use holdfast_wire::ca::Authority;
+
+    use super::*;
+    use crate::clock;
+
+    #[test]
+    fn keys_from_before_a_rotation_are_refused() {
+        let [older, used, newer] =
+            [100, 200, 300].map(|days| Authority::create("c", clock::now(), days).expect("a CA"));
+        let ca = used.facts().expect("readable");
+        let guard = KnownCertificate {
+            root: ca.fingerprint.to_string(),
+            ca_expires_at: ca.ends,
+            ..KnownCertificate::default()
+        };
+        let mut backup = Snapshot::empty(GroupId::GLOBAL);
+        std::sync::Arc::make_mut(&mut backup.credentials)
+            .certificates
+            .insert("1".into(), guard.into());
+        let state = State::restore(backup);
+        let accepted = [older, used, newer].map(|authority| {
+            let trusted = authority.cert_pem().to_owned();
+            let backup = DecryptionKeys::default();
+            check_authority(&state, &ClusterKeys { authority, trusted, backup, overrides: None })
+                .is_ok()
+        });
+        assert_eq!(accepted, [false, true, true]);
+    }
+}
