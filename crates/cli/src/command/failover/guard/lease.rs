@@ -188,11 +188,13 @@ impl Lease {
             let opened =
                 rpc!(client.call_harmless(what), authorizations.watch_authorization(message));
             // The renewals meet the same problems, and tell them.
-            if let Ok(opened) = opened.await {
+            let opened = opened.await;
+            let reopens_at = Instant::now() + LEAST_PAUSE.1;
+            if let Ok(opened) = opened {
                 self.follow(opened, &client, presented.as_ref()).await;
             }
             if certificate_serial(&client) == presented {
-                tokio::time::sleep(LEAST_PAUSE.1).await;
+                tokio::time::sleep_until(reopens_at).await;
             }
         }
     }
