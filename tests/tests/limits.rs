@@ -512,6 +512,10 @@ const ROWS: &[(&str, &[Value])] = &[
         "withdrawals acknowledged per log entry",
         &[("failover/src/writer_lease/watch.rs", "MOST", "")],
     ),
+    (
+        "guards and agents whose last renewal the leader records",
+        &[("failover/src/writer_lease/renewals.rs", "MAX_HOLDERS", "")],
+    ),
     ("checks of a service", &[(SERVICE, "MAX_CHECKS", "")]),
     (
         "services that a service depends on",

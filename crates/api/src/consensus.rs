@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 use holdfast_consensus::{LogEnd, RecoverError, RecoveryOrder};
 use holdfast_failover::overrides::Order;
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_ops::resource::Resource;
 use holdfast_state::audit::chain::{Hash, Head};
 use holdfast_state::cluster::membership::MembershipChange;
@@ -37,6 +38,17 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// Waits until the local view includes everything that was acknowledged before. Errors: as `propose`.
     async fn read_index(&self, within: Duration) -> Result<u64, AgreementError>;
+
+    /// As `read_index`, for a holder that takes a writer lease from the result.
+    ///
+    /// The default suits only an implementation that counts leases from their withdrawal.
+    async fn read_for_lease(
+        &self,
+        _holder: LeaseHolder,
+        within: Duration,
+    ) -> Result<u64, AgreementError> {
+        self.read_index(within).await
+    }
 
     /// The state as this node knows it.
     fn view(&self) -> watch::Receiver<Arc<View>>;

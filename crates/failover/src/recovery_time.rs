@@ -28,7 +28,7 @@ use holdfast_types::spec::{Check, CheckKind, Service};
 
 pub use self::outage::{ProbeDelay, ProbeLimit, SiteOutage};
 use crate::ttl::calm_ttl;
-use crate::writer_lease::over_after;
+use crate::writer_lease::{over_after, renew_every};
 
 /// Times that the group adds to every failover.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -136,12 +136,21 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
     let check = check.map(|check| check.name.clone());
     let commit = Term { worst: group.election * 2, median: group.round_trip };
     // A dead endpoint acknowledges nothing, and no cache keeps an exclusive name.
-    let wait = service.failover.exclusive.as_ref().map(|rules| over_after(rules.lease));
-    let (by_lease, publish) = (wait.is_some(), group.publish + wait.unwrap_or_default());
+    let exclusive = service.failover.exclusive.as_ref();
+    let by_lease = exclusive.is_some();
+    let wait = exclusive.map_or(none, |rules| lease_wait(rules.lease, detection));
     let old_ttl = if by_lease { Duration::ZERO } else { old_ttl };
-    let publish = Term { worst: publish, median: publish };
+    let publish = Term { worst: group.publish + wait.worst, median: group.publish + wait.median };
     let ttl = Term { worst: old_ttl, median: old_ttl / 2 };
     Recovery { check, by_heartbeat, by_lease, terms: [detection, commit, publish, ttl] }
+}
+
+/// Returns the wait for a writer's lease after its failure was detected.
+///
+/// The lease of a dead host runs during the detection. At worst, it is renewed until the withdrawal.
+fn lease_wait(lease: Duration, detection: Term) -> Term {
+    let worst = over_after(lease);
+    Term { worst, median: worst.saturating_sub(detection.median + renew_every(lease) / 2) }
 }
 
 /// A recovery time objective that the declaration of a service cannot reach.

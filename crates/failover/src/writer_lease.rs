@@ -6,11 +6,13 @@
 //!
 //! A lease is never logged. Its holder notes its own clock, and then reads the state through a
 //! quorum. If that state has the grant, any withdrawal is committed after the noted moment. So the
-//! holder acts for [`held_for`] from then, and the leader waits [`over_after`] from the withdrawal.
+//! holder acts for [`held_for`] from then. The leader waits [`over_after`] from the last such read
+//! in its [`RenewalLog`], or at the latest from the withdrawal.
 //!
 //! Invariant (S6): no two endpoints are authorized or answered at one moment, if no clock drifts by
 //! more than 1 %. The group's time is not used, because it may run fast or leap.
 
+mod renewals;
 mod watch;
 
 use alloc::collections::BTreeSet;
@@ -23,6 +25,7 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::Served;
+pub use renewals::{LeaseHolder, RenewalAges, RenewalLog};
 pub use watch::LeaseWatch;
 
 /// Authorizations by service; nobody may write for a service without one.
@@ -41,7 +44,7 @@ pub fn held_for(lease: Duration) -> Duration {
     lease - lease / 100
 }
 
-/// Returns the time after a withdrawal at which nobody holds the lease any more.
+/// Returns the time after a renewal at which its lease has certainly ended.
 pub fn over_after(lease: Duration) -> Duration {
     lease + lease / 100 + SLACK
 }

@@ -6,7 +6,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_failover::writer_lease::{Authorization, LeaseWatch, held_for, renew_every};
+use holdfast_failover::writer_lease::{
+    Authorization, LeaseHolder, LeaseWatch, RenewalLog, held_for, renew_every,
+};
 use holdfast_state::Command;
 use rand::Rng as _;
 
@@ -27,6 +29,7 @@ pub(crate) enum Holder {
 /// The lease of a seat.
 pub(crate) struct Lease {
     watch: LeaseWatch,
+    renewals: RenewalLog,
     /// When the last confirmed read was sent, by the agent's clock.
     confirmed: Option<Duration>,
     renews_at: Micros,
@@ -35,7 +38,13 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub(crate) fn new(agent: usize) -> Self {
-        Self { watch: LeaseWatch::new(id_of(agent)), confirmed: None, renews_at: 0, tells_at: 0 }
+        Self {
+            watch: LeaseWatch::new(id_of(agent)),
+            renewals: RenewalLog::default(),
+            confirmed: None,
+            renews_at: 0,
+            tells_at: 0,
+        }
     }
 }
 
@@ -105,7 +114,20 @@ impl World {
         let wait =
             2 * way + self.majority_round_trip(leader) + self.net.lag(self.seats[seat].agent);
         self.after(wait, Due::Read { holder, seat, sent, upto });
+        let holder = match holder {
+            Holder::Agent { .. } => LeaseHolder::Agent(id_of(self.seats[seat].agent)),
+            Holder::Guard(guard) => {
+                let target = &self.catalogue.sites[self.guards[guard].site].target;
+                LeaseHolder::Guard(target.service.clone(), target.endpoint.clone())
+            }
+        };
+        self.record_renewal(leader, holder);
         true
+    }
+
+    pub(crate) fn record_renewal(&mut self, leader: usize, holder: LeaseHolder) {
+        let now = self.uptime(self.seats[leader].agent);
+        self.seats[leader].lease.renewals.record(holder, now);
     }
 
     /// Takes the answer to a read.
@@ -188,6 +210,13 @@ impl World {
             self.seats[seat].lease.renews_at = self.now + self.renewal_pause();
         }
         let lease = &mut self.seats[seat].lease;
+        if self.groups[group].leader == seat && self.groups[group].led_since.is_some() {
+            let term = self.groups[group].term;
+            lease.renewals.lead(term, now);
+            if lease.watch.lacks_renewals() {
+                lease.watch.count_from(&lease.renewals.ages(term, now), now);
+            }
+        }
         if self.now < lease.tells_at {
             return;
         }

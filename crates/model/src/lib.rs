@@ -17,6 +17,7 @@ mod catalogue;
 pub mod database;
 pub mod days;
 mod fault;
+pub mod lease_search;
 mod leases;
 mod liveness;
 mod nemesis;

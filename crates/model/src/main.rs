@@ -7,6 +7,7 @@ use std::process::ExitCode;
 use clap::{Args, Parser, Subcommand};
 use holdfast_model::database::DatabaseCounts;
 use holdfast_model::days::ProbeManner::{OneByOne, Overlapping, Textbook};
+use holdfast_model::lease_search::{self, LeaseBounds};
 use holdfast_model::operator::{OperatorSabotage, Purpose, Script};
 use holdfast_model::shrink::{property_of, shrink, written};
 use holdfast_model::{ModelSabotage, ModelTotals, Swarm, days, patterns, run, speeds};
@@ -52,6 +53,8 @@ enum Command {
     Versions(Scripts),
     /// Tries every pattern of nine observers under every cut of regions.
     Patterns,
+    /// Tries every order of renewals, elections and restarts around the withdrawal of a lease.
+    Leases(LeaseBounds),
     /// Runs healthy endpoints at 1 % loss, and at 10 % to compare rates with their formulas.
     Days {
         /// Virtual days of each run; the rates need about 100.
@@ -129,6 +132,8 @@ fn main() -> ExitCode {
         Command::Operator(scripts) => run_scripts(&scripts, Purpose::Invariants),
         Command::Versions(scripts) => run_scripts(&scripts, Purpose::Versions),
         Command::Patterns => try_patterns(),
+        Command::Leases(bounds) => lease_search::search(bounds, None)
+            .map(|states| println!("S6 holds in all {states} states")),
         Command::Days { days, seed } => live_days(seed, days * 24),
         Command::Speeds { trials } => time_failovers(trials),
     };

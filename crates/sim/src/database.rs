@@ -126,8 +126,16 @@ impl Run<'_> {
                 continue;
             };
             let sent = self.begun.elapsed();
-            let read = live.gone.run_until_cancelled(live.group.read_index());
-            if !matches!(timeout(PATIENCE, read).await, Ok(Some(Ok(_)))) {
+            let renewing_guard = || self.database.borrow().renewing_guard(&live.view(), [true; 3]);
+            let guard = renewing_guard();
+            let read = live.gone.run_until_cancelled(async {
+                match guard.clone() {
+                    Some(guard) => live.group.read_for_lease(guard).await,
+                    None => live.group.read_index().await,
+                }
+            });
+            let is_confirmed = matches!(timeout(PATIENCE, read).await, Ok(Some(Ok(_))));
+            if !is_confirmed || renewing_guard() != guard {
                 continue;
             }
             let view = live.view();

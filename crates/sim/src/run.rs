@@ -196,6 +196,9 @@ async fn script(
     stage.note_members();
     declare_everything(stage).await?;
     let has_vault = writers::take_part(&stage.plan);
+    if options.exclusive {
+        writers::play_trial(stage, options.seed).await?;
+    }
     let _writers = has_vault.then(|| writers::begin(stage));
     liveness::recovery(stage).await?;
     measured.timed[0] = liveness::failover(stage).await?;

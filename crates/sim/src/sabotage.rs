@@ -30,6 +30,8 @@ pub enum Sabotage {
     StoppedClocks,
     /// The database becomes read-only, and its checks do not see that.
     ReadOnlyWriter,
+    /// Guards renew under each other's names, so the leader overlooks the writer's lease.
+    MisnamedGuards,
 }
 
 impl Sabotage {
@@ -47,6 +49,7 @@ impl Sabotage {
             | Self::LeakyPartition
             | Self::StoppedClocks
             | Self::ReadOnlyWriter
+            | Self::MisnamedGuards
             | Self::DeafServer => true,
         }
     }

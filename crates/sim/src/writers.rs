@@ -3,12 +3,14 @@
 //! Each endpoint has a guard, which reads through a random agent and is sometimes late to look at
 //! the reply. Orders move the service all the time, beside the failures of its endpoints.
 
+mod trials;
+
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use holdfast_agent::world::AnswersSource;
 use holdfast_failover::overrides::Order;
-use holdfast_failover::writer_lease::{Authorization, held_for, renew_every};
+use holdfast_failover::writer_lease::{Authorization, LeaseHolder, held_for, renew_every};
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::AgentId;
 use holdfast_types::spec::{Address, RecordData, Service};
@@ -21,6 +23,7 @@ use crate::plan::Plan;
 use crate::sabotage::Sabotage;
 use crate::stage::{Live, Stage};
 use crate::trace::note;
+pub(crate) use trials::play_trial;
 
 /// How often all agents and guards are looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(20);
@@ -30,6 +33,8 @@ const MOVE: Duration = Duration::from_secs(10);
 const LATE_PERMILLE: u64 = 50;
 /// Withdrawals that a guard notices and does not acknowledge, in a thousand.
 const SILENT_PERMILLE: u64 = 300;
+/// Moves that follow a change of the lease's length, in a thousand.
+const NEW_LEASE_PERMILLE: u64 = 200;
 
 /// The exclusive service, with the true time until which each guard lets its endpoint write.
 struct Writers {
@@ -45,18 +50,11 @@ pub(crate) fn take_part(plan: &Plan) -> bool {
 
 /// Runs the guards and checks S6, until the returned set is dropped.
 pub(crate) fn begin(stage: &Arc<Stage>) -> JoinSet<()> {
-    let (vault, until) = (stage.vault.clone(), Mutex::new([Instant::now(); 2]));
-    let writers = Arc::new(Writers { stage: stage.clone(), vault, until });
-    let mut tasks = JoinSet::new();
+    let writers = Writers::new(stage);
+    let mut tasks = writers.keep_checking();
     for place in 0..2 {
         tasks.spawn(writers.clone().guard(place));
     }
-    tasks.spawn(async move {
-        loop {
-            writers.check();
-            sleep(LOOK_EVERY).await;
-        }
-    });
     tasks
 }
 
@@ -68,6 +66,9 @@ pub(crate) fn keep_moving(stage: &Arc<Stage>) -> JoinSet<()> {
         loop {
             sleep(dice.millis(1000, 5000)).await;
             if let Some(leader) = stage.leader().and_then(|leader| stage.agent(leader)) {
+                if dice.permille(NEW_LEASE_PERMILLE) {
+                    set_lease(&leader, &stage.vault, dice.millis(1500, 3000)).await;
+                }
                 order_move(&leader, &stage.vault, dice.millis(1000, 3000)).await;
             }
         }
@@ -89,6 +90,14 @@ pub(crate) async fn move_among(stage: &Stage, agents: &[AgentId]) -> Result<(), 
     // The check has to see this moment too.
     sleep(2 * LOOK_EVERY).await;
     Ok(())
+}
+
+/// Declares the service with another lease. The proposal may be lost.
+async fn set_lease(leader: &Live, vault: &Service, lease: Duration) {
+    let mut service = vault.clone();
+    service.failover.exclusive.iter_mut().for_each(|rules| rules.lease = lease);
+    let command = Command::ApplyService { service, if_revision: None };
+    leader.gone.run_until_cancelled(leader.group.propose(None, Actor::system(), command)).await;
 }
 
 /// Pins the pool that does not have the grant, and returns its place.
@@ -120,6 +129,35 @@ pub(crate) fn answered(server: &AnswersSource, vault: &Service) -> Option<usize>
 }
 
 impl Writers {
+    fn new(stage: &Arc<Stage>) -> Arc<Self> {
+        let until = Mutex::new([Instant::now(); 2]);
+        Arc::new(Self { stage: stage.clone(), vault: stage.vault.clone(), until })
+    }
+
+    /// The lease of the first declaration.
+    fn lease(&self) -> Duration {
+        self.vault.failover.exclusive.as_ref().map(|rules| rules.lease).unwrap_or_default()
+    }
+
+    fn holder(&self, place: usize) -> LeaseHolder {
+        let is_misnamed = self.stage.plan.sabotage == Some(Sabotage::MisnamedGuards);
+        let place = if is_misnamed { 1 - place } else { place };
+        LeaseHolder::Guard(self.vault.id.clone(), self.vault.pools[place].endpoints[0].name.clone())
+    }
+
+    /// Checks S6 until the returned set is dropped.
+    fn keep_checking(self: &Arc<Self>) -> JoinSet<()> {
+        let writers = self.clone();
+        let mut tasks = JoinSet::new();
+        tasks.spawn(async move {
+            loop {
+                writers.check();
+                sleep(LOOK_EVERY).await;
+            }
+        });
+        tasks
+    }
+
     fn check(&self) {
         let (now, until) =
             (Instant::now(), *self.until.lock().unwrap_or_else(PoisonError::into_inner));
@@ -146,13 +184,17 @@ impl Writers {
     async fn guard(self: Arc<Self>, place: usize) {
         let dice = Dice::new(self.stage.plan.seed, &format!("guard {place}"));
         let (pace, me) = (*dice.pick(&PACES), &self.vault.pools[place].endpoints[0].name);
-        let lease =
-            self.vault.failover.exclusive.as_ref().map(|rules| rules.lease).unwrap_or_default();
+        let lease = self.lease();
+        // An agent of an older release does not name the guard to the leader.
+        let older_agent = self.stage.plan.seed.is_multiple_of(3).then_some(AgentId(2));
         loop {
             sleep(renew_every(lease)).await;
-            let Some(live) = self.stage.agent(*dice.pick(&self.stage.agents())) else { continue };
+            let agent = *dice.pick(&self.stage.agents());
+            let Some(live) = self.stage.agent(agent) else { continue };
+            let holder =
+                if Some(agent) == older_agent { LeaseHolder::Unknown } else { self.holder(place) };
             let sent = Instant::now();
-            let grant = self.read(&live, lease).await;
+            let grant = self.read(&live, holder).await;
             if dice.permille(LATE_PERMILLE) {
                 sleep(dice.millis(500, 3000)).await;
             }
@@ -173,9 +215,9 @@ impl Writers {
     }
 
     /// Reads the authorization through a quorum; `None` if there is none, or no reply in time.
-    async fn read(&self, live: &Live, patience: Duration) -> Option<Arc<Authorization>> {
-        let read = live.gone.run_until_cancelled(live.group.read_index());
-        timeout(patience, read).await.ok()??.ok()?;
+    async fn read(&self, live: &Live, holder: LeaseHolder) -> Option<Arc<Authorization>> {
+        let read = live.gone.run_until_cancelled(live.group.read_for_lease(holder));
+        timeout(self.lease(), read).await.ok()??.ok()?;
         live.view().authorizations.get(&self.vault.id).cloned()
     }
 }

@@ -156,3 +156,21 @@ fn a_database_that_stays_read_only_is_found() {
     let output = command.output().expect("the simulation starts");
     assert!(text(&output).contains("L6: no writer"), "{}", text(&output));
 }
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn every_lease_trial_passes() {
+    for seed in 1..=8 {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_holdfast-sim"));
+        command.args(format!("one --exclusive --seconds 0 --seed {seed}").split(' '));
+        let output = command.output().expect("the simulation starts");
+        // Without random faults, a run may not count.
+        assert!(matches!(output.status.code(), Some(0 | 3)), "{}", text(&output));
+    }
+}
+
+#[test]
+fn a_renewal_that_the_leader_overlooks_is_found() {
+    let output = sim(&["one", "--exclusive", "--seed", "1", "--sabotage", "misnamed-guards"]);
+    assert!(text(&output).contains("S6: two writers"), "{}", text(&output));
+}

@@ -3,7 +3,7 @@
 //! ```text
 //! lease:       note the clock ─▶ read index ─▶ DNS answers exclusive names for one more lease
 //! withdrawals: withdrawn in the view ─┬─ DNS has that view ─▶ AcknowledgeWithdrawals
-//!                                     └─ a lease has passed, and this agent leads ─▶ ExpireLeases
+//!                                     └─ leader: a lease since the last renewal ─▶ ExpireLeases
 //! ```
 //!
 //! A group without exclusive services sends nothing. `LeaseWatch` determines what is due.
@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_dns::{AnswersSource, Position, Publisher};
-use holdfast_failover::writer_lease::{GrantKey, LeaseWatch, renew_every};
+use holdfast_failover::writer_lease::{GrantKey, LeaseHolder, LeaseWatch, renew_every};
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::AgentId;
 use holdfast_types::seam::Clock;
@@ -98,7 +98,7 @@ impl LeaseRenewer {
     /// Renews the lease once; `None` if no quorum confirms that this agent is a current member.
     async fn read(&self) -> Option<()> {
         let sent = self.clock.uptime()?;
-        self.group.read_index().await.ok()?;
+        self.group.read_for_lease(LeaseHolder::Agent(self.me)).await.ok()?;
         let view = self.group.view().borrow().clone();
         let renew = || self.publisher.renew_lease(Position::of(&view.answers), sent, &self.clock);
         view.members.contains(&self.me).then(renew)
@@ -126,6 +126,13 @@ impl LeaseRenewer {
             if !grants.is_empty() {
                 self.acknowledge(&view, grants).await;
                 // The view with the acknowledgement ends this pause, if the group has taken it.
+                next = Some(Instant::now() + RETRY);
+            }
+            if leads && watch.lacks_renewals() {
+                if let Some(ages) = self.group.renewal_ages(PATIENCE + self.group.leeway()).await {
+                    watch.count_from(&ages, begun.elapsed());
+                    continue;
+                }
                 next = Some(Instant::now() + RETRY);
             }
             let other_role =

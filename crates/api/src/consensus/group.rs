@@ -11,6 +11,7 @@ use holdfast_consensus::{
     RecoverError, RecoveryOrder,
 };
 use holdfast_failover::overrides::Order;
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_ops::resource::Resource;
 use holdfast_state::audit::chain::Hash;
 use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
@@ -29,6 +30,21 @@ use crate::consensus::{
     NewMember,
 };
 
+async fn read_within(
+    group: &Group,
+    within: Duration,
+    read: impl Future<Output = Result<u64, ReadError>>,
+) -> Result<u64, AgreementError> {
+    match tokio::time::timeout(within, read).await {
+        Ok(read) => read.map_err(not_read),
+        Err(_) => {
+            let leader = group.status().borrow().leader;
+            let attempts = Attempts { leader, tried: Vec::new(), waited: within };
+            Err(not_read(ReadError::Unavailable(attempts)))
+        }
+    }
+}
+
 #[async_trait]
 impl Consensus for Group {
     async fn propose(
@@ -40,14 +56,15 @@ impl Consensus for Group {
     }
 
     async fn read_index(&self, within: Duration) -> Result<u64, AgreementError> {
-        match tokio::time::timeout(within, Self::read_index(self)).await {
-            Ok(read) => read.map_err(not_read),
-            Err(_) => {
-                let leader = self.status().borrow().leader;
-                let attempts = Attempts { leader, tried: Vec::new(), waited: within };
-                Err(not_read(ReadError::Unavailable(attempts)))
-            }
-        }
+        read_within(self, within, Self::read_index(self)).await
+    }
+
+    async fn read_for_lease(
+        &self,
+        holder: LeaseHolder,
+        within: Duration,
+    ) -> Result<u64, AgreementError> {
+        read_within(self, within, Self::read_for_lease(self, holder)).await
     }
 
     fn view(&self) -> watch::Receiver<Arc<View>> {

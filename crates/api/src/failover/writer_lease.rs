@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
-use holdfast_failover::writer_lease::{held_for, renew_every, shortest_lease};
+use holdfast_failover::writer_lease::{LeaseHolder, held_for, renew_every, shortest_lease};
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::{Command, Rejection, View};
@@ -66,6 +66,14 @@ struct LeaseRequester {
 impl LeaseRequester {
     fn named(service: &str, endpoint: &str) -> Result<Self, Refusal> {
         Ok(Self { service: service_id(service)?, endpoint: named("endpoint", endpoint)? })
+    }
+
+    /// Reads through a quorum, and has the leader record that as this endpoint's renewal.
+    async fn renew(&self, context: &Context, within: Duration) -> Result<Arc<View>, Refusal> {
+        let holder = LeaseHolder::Guard(self.service.clone(), self.endpoint.clone());
+        let read = context.deps.agreement.read_for_lease(holder, within).await;
+        read.map_err(|error| context.unavailable(error))?;
+        Ok(context.latest())
     }
 
     fn grant(&self, view: &View) -> pb::EndpointGrant {
@@ -153,7 +161,7 @@ impl AuthorizationService for Leases {
     ) -> Result<Response<pb::RenewAuthorizationResponse>, Status> {
         let call = Call::of(request)?;
         let asker = LeaseRequester::named(&call.body.service, &call.body.endpoint)?;
-        let view = self.0.agreed(call.within).await?;
+        let view = asker.renew(&self.0, call.within).await?;
         let actor = &call.caller.actor;
         // Whoever holds a lease must be able to give it back.
         let release = Ask::to_release(actor, &asker.service, &asker.endpoint);

@@ -17,6 +17,7 @@ use holdfast_failover::observation::Target;
 use holdfast_failover::overrides::Order;
 use holdfast_failover::propagation::{Delegation, ParentSighting, Seen, Sighting, Unasked};
 use holdfast_failover::recovery_time::GroupTimes;
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_ops::resource::Resource;
 use holdfast_seal::{Sealer, SealingKeys};
 use holdfast_state::audit::chain::{Hash, Head, Record};
@@ -62,6 +63,7 @@ pub(super) struct Replica {
     at: AtomicU64,
     /// How far the group's time is past the last contact with a quorum, and past the wall clock.
     pub(super) since_contact: Mutex<Duration>,
+    pub(super) renewals: Mutex<Vec<LeaseHolder>>,
     /// Whether it says that there is a quorum.
     pub(super) quorum: watch::Sender<bool>,
     /// What every proposal and every linearizable read is answered with, where there is something.
@@ -106,6 +108,7 @@ impl Replica {
             quorum: watch::Sender::new(true),
             broken: Mutex::default(),
             since_contact: Mutex::default(),
+            renewals: Mutex::default(),
             beats: Mutex::default(),
             undelivered: Mutex::default(),
             withheld: Mutex::default(),
@@ -212,6 +215,15 @@ impl Consensus for Replica {
 
     fn known_until(&self) -> Timestamp {
         NOW.max(self.view.borrow().answers.at)
+    }
+
+    async fn read_for_lease(
+        &self,
+        holder: LeaseHolder,
+        within: Duration,
+    ) -> Result<u64, AgreementError> {
+        self.renewals.lock().expect("not poisoned").push(holder);
+        self.read_index(within).await
     }
 
     async fn read_index(&self, _: Duration) -> Result<u64, AgreementError> {

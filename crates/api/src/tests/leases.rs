@@ -1,5 +1,6 @@
 //! The endpoint of an exclusive service: only a quorum gives it a lease, and it hears of a withdrawal at once.
 
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::{self as pb, GrantState};
@@ -53,6 +54,15 @@ async fn only_the_writer_gets_a_lease_and_only_from_a_quorum() {
     *node.replica.broken.lock().expect("not poisoned") = Some(AgreementError { kind, message });
     let status = client.renew_authorization(renew("db", "blue-1")).await.expect_err("cut off");
     check(&status, Code::Unavailable, "NO_QUORUM", "nobody answers");
+}
+
+#[tokio::test]
+async fn a_renewal_names_its_guard_to_the_leader() {
+    let node = node().await;
+    let mut client = AuthorizationServiceClient::new(node.channel().await);
+    client.renew_authorization(renew("default/db", "blue-1")).await.expect("it is the writer");
+    let guard = LeaseHolder::Guard("db".parse().expect("an id"), "blue-1".parse().expect("a name"));
+    assert_eq!(*node.replica.renewals.lock().expect("not poisoned"), [guard]);
 }
 
 #[tokio::test]

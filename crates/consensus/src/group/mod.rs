@@ -13,6 +13,7 @@ mod batches;
 mod bootstrap;
 mod clock;
 mod generation_change;
+mod lease_reads;
 mod log_repair;
 mod membership;
 mod metadata_writer;
@@ -44,6 +45,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use holdfast_failover::overrides::Order;
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_ops::resource::Resource;
 use holdfast_state::audit::chain::{Hash, Head};
 use holdfast_state::recovery::run::{DryRun, RunRequest};
@@ -69,6 +71,7 @@ use crate::state_machine::StateMachine;
 use crate::types::Types;
 pub use adaptive_timers::GroupPace;
 pub(crate) use clock::Stamper;
+pub(crate) use lease_reads::Renewals;
 pub(crate) use log_repair::perform;
 use propose::Proposer;
 pub use recover::{LogEnd, RecoveryOrder};
@@ -232,12 +235,16 @@ impl Group {
 
     /// Waits until the view includes every entry that was committed before the call, and returns
     /// its index.
-    #[inline(never)]
     pub fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        self.quorum_read(None)
+    }
+
+    #[inline(never)]
+    fn quorum_read(&self, holder: Option<LeaseHolder>) -> BoxFuture<'_, Result<u64, ReadError>> {
         Box::pin(async move {
             let patience = self.0.config.patience;
             let until = Instant::now() + patience;
-            let index = match self.route(Request::ReadIndex, patience).await {
+            let index = match self.route(Request::ReadIndex(holder), patience).await {
                 Ok(LeaderReply::Index(index)) => index,
                 Ok(LeaderReply::Outcome(outcome)) => outcome.index,
                 Err(given_up) if given_up.kind == FailureKind::Stopped => {

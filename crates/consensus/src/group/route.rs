@@ -9,6 +9,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_state::{ActorKind, Command, Outcome};
 use holdfast_types::AgentId;
 use holdfast_wire::command::{self, Proposal};
@@ -19,6 +20,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::Instant;
 
+use super::lease_reads::encode_read;
 use super::propose::{Proposer, forwarded, is_mutation};
 use super::sender_check::is_leaders_own;
 use super::stop::STOPPING;
@@ -38,7 +40,15 @@ const DENIED_PAUSE: Duration = Duration::from_millis(200);
 #[derive(Debug, Clone)]
 pub(crate) enum Request {
     Propose(Box<Proposal>),
-    ReadIndex,
+    /// A quorum read, with the holder whose writer lease it renews.
+    ReadIndex(Option<LeaseHolder>),
+}
+
+/// What a quorum has confirmed to the leader.
+pub(super) struct Confirmed {
+    pub(super) term: u64,
+    /// The index that a linearizable read must wait for.
+    index: u64,
 }
 
 /// The leader's answer to a request.
@@ -62,7 +72,7 @@ impl Request {
             Self::Propose(proposal) => {
                 proposal.request_id.is_some() || !is_mutation(&proposal.command)
             }
-            Self::ReadIndex => true,
+            Self::ReadIndex(_) => true,
         }
     }
 
@@ -74,7 +84,7 @@ impl Request {
                 let call = ProposeCall { patience_ms, proposal };
                 (MessageKind::Propose, encode(&call).into())
             }
-            Self::ReadIndex => (MessageKind::ReadIndex, Bytes::new()),
+            Self::ReadIndex(holder) => (MessageKind::ReadIndex, encode_read(holder.as_ref())),
         }
     }
 
@@ -92,7 +102,7 @@ impl Request {
                     None => Err(broken("the answer is empty".to_owned())),
                 }
             }
-            Self::ReadIndex => {
+            Self::ReadIndex(_) => {
                 let reply: IndexReply =
                     decode("answer", bytes).map_err(|error| broken(error.to_string()))?;
                 reply.failure.map_or(Ok(LeaderReply::Index(reply.index)), Err)
@@ -223,7 +233,13 @@ impl Group {
                     self.proposer().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
                 proposer.propose(proposal, until).await.map(LeaderReply::Outcome)
             }
-            Request::ReadIndex => self.read_here(until).await.map(LeaderReply::Index),
+            Request::ReadIndex(holder) => {
+                // Recorded first: a withdrawal can commit while the quorum is being asked.
+                if let Some(holder) = holder {
+                    self.0.link.renewals.update(|log, now| log.record(holder.clone(), now));
+                }
+                Ok(LeaderReply::Index(self.confirm_leadership(until).await?.index))
+            }
         }
     }
 
@@ -252,14 +268,17 @@ impl Group {
         }
     }
 
-    async fn read_here(&self, until: Instant) -> Result<u64, Failure> {
+    pub(super) async fn confirm_leadership(&self, until: Instant) -> Result<Confirmed, Failure> {
         let raft = self.raft().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
         let read = raft.get_read_linearizer(ReadPolicy::ReadIndex);
         let Ok(read) = tokio::time::timeout_at(until, read).await else {
             return Err(Failure::new(FailureKind::NoQuorum, "no quorum confirmed in time"));
         };
         match read {
-            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
+            Ok(linearizer) => {
+                let read = linearizer.read_log_id();
+                Ok(Confirmed { term: read.committed_leader_id().term, index: read.index() })
+            }
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(forwarded(&forward))
             }

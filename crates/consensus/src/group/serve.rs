@@ -27,6 +27,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::vote::RaftLeaderId as _;
 use tokio::time::Instant;
 
+use super::lease_reads::decode_read;
 use super::route::{LeaderReply, Request};
 use super::sender_check::check_vote;
 use super::{Group, Raft};
@@ -188,7 +189,7 @@ impl Group {
             READ_SNAPSHOT => Box::pin(self.give_snapshot(&body)).await,
             READ_STATE => Box::pin(self.give_state(&body)).await,
             MessageKind::Propose => Box::pin(self.answer_proposal(message.from, &body)).await,
-            MessageKind::ReadIndex => Ok(Box::pin(self.answer_read()).await),
+            MessageKind::ReadIndex => Ok(Box::pin(self.answer_read(&body)).await),
             kind if is_raft(kind) => {
                 let raft = self.ready(&message)?;
                 let call = self.check_directories(&message)?;
@@ -304,9 +305,9 @@ impl Group {
         Ok(encode(&ProposeReply { result: Some(result) }).into())
     }
 
-    async fn answer_read(&self) -> Bytes {
+    async fn answer_read(&self, body: &[u8]) -> Bytes {
         let until = Instant::now() + self.0.config.patience;
-        index_reply(self.here(&Request::ReadIndex, until).await)
+        index_reply(self.here(&Request::ReadIndex(decode_read(body)), until).await)
     }
 
     async fn identify(&self, message: &Message) -> Bytes {

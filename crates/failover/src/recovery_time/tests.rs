@@ -76,6 +76,8 @@ fn an_exclusive_service_waits_for_its_lease_and_for_no_cache() {
     declared.failover.exclusive = Some(holdfast_types::spec::Exclusive::default());
     let recovery = predict(&declared, seconds(30), GROUP);
     assert_eq!(recovery.terms.map(|term| term.worst.as_millis()), [3000, 2000, 11_200, 0]);
+    let [detection, _, publish, _] = recovery.terms;
+    assert_eq!((detection.median + publish.median).as_millis(), 11_200 - 1250, "they overlap");
     assert_eq!(recovery.remedy(), "a shorter failover.exclusive.lease");
 }
 

@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use holdfast_failover::writer_lease::held_for;
-use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_failover::writer_lease::{LeaseHolder, held_for};
+use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::spec::{Address, Service};
 use rand::Rng as _;
 
@@ -100,6 +100,16 @@ impl Database {
         {
             self.servers.iter_mut().for_each(|server| server.is_primary = false);
         }
+    }
+
+    /// Returns the guard that may take a lease from a read of this view, for the leader's record.
+    pub fn renewing_guard(&self, view: &View, reached: [bool; 3]) -> Option<LeaseHolder> {
+        let holder = view.authorizations.get(&self.manifest.id)?.active()?;
+        let place = self.servers.iter().position(|server| server.address == holder.address)?;
+        let condition = self.servers[place].condition;
+        let is_silent = matches!(condition, ServerCondition::Crashed | ServerCondition::Isolated);
+        let guard = LeaseHolder::Guard(self.manifest.id.clone(), holder.endpoint.clone());
+        (reached[place] && !is_silent).then_some(guard)
     }
 
     /// Lets some guards renew or release their leases. Their clocks are 1 % slow.

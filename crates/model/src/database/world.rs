@@ -46,8 +46,12 @@ impl World {
                     .map(|seat| self.seats[*seat].agent)
                     .all(|agent| sight(agent) == reached && !self.net.is_overloaded(agent));
             let read = QuorumRead { sent: now, view: &leader.view, reached, can_judge };
+            let guard = database.renewing_guard(read.view, reached);
             for (actor, command) in database.observe(read)? {
                 self.propose_as(group, actor, command);
+            }
+            if let Some(guard) = guard {
+                self.record_renewal(self.groups[group].leader, guard);
             }
         }
         Ok(())

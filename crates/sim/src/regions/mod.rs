@@ -104,6 +104,9 @@ pub(crate) async fn script(stage: &Arc<Stage>, measured: &mut Measured) -> Resul
     declare_service(first, &first.vault).await?;
     declare_zone_of(stage, &wanderer::service()).await?;
     declare_service(stage, &wanderer::service()).await?;
+    if stage.plan.seed.is_multiple_of(2) {
+        writers::play_trial(first, stage.plan.seed / 2).await?;
+    }
     let _checks = (writers::begin(first), wanderer::begin(stage));
     recover(stage).await?;
     measured.timed[0] = liveness::failover(first).await?;
