@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::CLIENT_RENEWAL;
-use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, OPERATOR_PREFIX, Subject, Terms};
+use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, Subject, Terms, operator_name};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, ServerTls};
 use tonic::Code;
@@ -86,9 +86,7 @@ fn refused(why: impl ToString) -> Refusal {
 fn has_host<'a>(subject: &Subject, mut members: impl Iterator<Item = &'a str>) -> bool {
     match subject.role {
         CertificateRole::Agent => members.any(|name| name == subject.name),
-        CertificateRole::User => {
-            members.any(|name| format!("{OPERATOR_PREFIX}{name:.55}") == subject.name)
-        }
+        CertificateRole::User => members.any(|name| operator_name(name) == subject.name),
         CertificateRole::Workload => true,
     }
 }
@@ -169,5 +167,9 @@ mod tests {
         let operator = subject(CertificateRole::User, "operator@ns1");
         assert!(has_host(&operator, ["ns1", "ns2"].into_iter()));
         assert!(!has_host(&operator, ["ns10", "ns2"].into_iter()));
+        let long = "n".repeat(63);
+        let operator = subject(CertificateRole::User, &operator_name(&long));
+        assert_eq!(operator.name.len(), 64);
+        assert!(has_host(&operator, [long.as_str()].into_iter()));
     }
 }

@@ -20,6 +20,11 @@ pub(super) const USUAL_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// What precedes the host in the name of the administrator that `init` and `join` create.
 pub const OPERATOR_PREFIX: &str = "operator@";
 
+/// Returns the name of a host's administrator, cut to the 64 characters that a certificate holds.
+pub fn operator_name(host: &str) -> String {
+    format!("{OPERATOR_PREFIX}{host:.55}")
+}
+
 /// The terms on which a certificate is issued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Terms {

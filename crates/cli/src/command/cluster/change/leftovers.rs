@@ -4,13 +4,11 @@ use std::net::SocketAddr;
 
 use holdfast_types::spec::{NameServer, Zone};
 use holdfast_wire::Convert as _;
+use holdfast_wire::ca::{OPERATOR_PREFIX, operator_name};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
 use crate::command::regions::host_change_warnings;
-
-/// Start of the name in the admin certificate that `init` and `join` create on a voter.
-const OPERATOR: &str = "operator@";
 
 /// Warnings about a removed member. What the cluster cannot be asked for is left out.
 pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String> {
@@ -41,9 +39,10 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
     client.begin_again();
     if member.voter && has_operators(client).await {
         let name = &member.name;
+        let operator = operator_name(name);
         all.push(format!(
-            "the host of {name} still has the admin certificate {OPERATOR}{name}; revoke it: \
-             holdfast ca revoke --name user:{OPERATOR}{name} --reason TEXT"
+            "the host of {name} still has the admin certificate {operator}; revoke it: \
+             holdfast ca revoke --name user:{operator} --reason TEXT"
         ));
         all.push(format!(
             "the host of {name} still has the CA key; erase its /etc/holdfast, or if the host is \
@@ -81,5 +80,5 @@ async fn has_operators(client: &Client) -> bool {
     let clients = known.map(|known| known.clients).unwrap_or_default();
     let own = client.connection().security.material().map(|own| own.certificate().info(None));
     let mut shown = clients.into_iter().filter_map(|one| one.certificate).chain(own);
-    shown.any(|one| one.holder.contains(OPERATOR))
+    shown.any(|one| one.holder.contains(OPERATOR_PREFIX))
 }

@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_wire::ca::{Authority, CertificateRole, Subject};
+use holdfast_wire::ca::{Authority, CertificateRole, Subject, operator_name};
 use toml::{Table, Value};
 
 use super::host::Host;
@@ -162,7 +162,7 @@ impl<'a> Files<'a> {
             Some(authority) => {
                 let subject = Subject {
                     role: CertificateRole::User,
-                    name: format!("operator@{:.55}", host.name),
+                    name: operator_name(&host.name),
                     groups: vec![ADMINS.to_owned()],
                     dns_names: Vec::new(),
                     addresses: Vec::new(),
