@@ -154,7 +154,8 @@ impl Bearer {
         }
         // A task, because a rotated refresh token must be stored even if the caller gives up.
         let refreshed = tokio::spawn(refreshed(logins.clone(), old)).await;
-        let (mut login, now) = (locked(login), clock::now());
+        let mut login = locked(login);
+        let now = clock::now();
         match refreshed.unwrap_or_else(|error| Err(Failure::error(error.to_string()))) {
             Ok(new) => *login = new,
             Err(failure) if login.tokens.expires_at <= now => return Err(failure),

@@ -205,7 +205,9 @@ impl Client {
         let mut roster = self.roster.lock().clone();
         roster.discovered.retain(|address| stays(address));
         *client.roster.lock() = roster;
-        let (as_of, aim, note) = (self.as_of.clone(), self.aim.clone(), self.note.clone());
+        let as_of = self.as_of.clone();
+        let aim = self.aim.clone();
+        let note = self.note.clone();
         Ok(Self { is_limited: self.is_limited, as_of, aim, note, intent: self.intent, ..client })
     }
 
@@ -352,7 +354,8 @@ impl Client {
         was_open: bool,
     ) -> Result<Answer<T>, Failure> {
         let kept = Cell::new(None);
-        let (attempt, keep) = (&attempt, |value| kept.set(Some(value)));
+        let attempt = &attempt;
+        let keep = |value| kept.set(Some(value));
         let untyped = |channel| {
             async move { attempt(channel).await.map(|said| said.map(keep)) }.boxed_local()
         };

@@ -58,7 +58,8 @@ impl Restorer for BackupRestorer {
         backup: OfferedBackup,
         records: Option<BackupRecords>,
     ) -> Result<Staged, NoRestore> {
-        let (this, turn) = (self.clone(), self.turn.clone().lock_owned().await);
+        let this = self.clone();
+        let turn = self.turn.clone().lock_owned().await;
         // A client that leaves must not end the turn while files are still written.
         let staging = tokio::spawn(async move {
             let staged = this.stage_alone(backup, records).await;
@@ -102,7 +103,9 @@ impl BackupRestorer {
             missing_records: audit_after.length,
             reason,
         };
-        let (at, index, logic_version) = (place.at, place.index, self.group.version_to_restore());
+        let at = place.at;
+        let index = place.index;
+        let logic_version = self.group.version_to_restore();
         let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup };
         let head = state.audit;
         let (state, added) = at_length(|| State::from_backup(state, &members, &order));
@@ -211,7 +214,8 @@ pub(crate) fn take_audit(data_dir: &Path) -> io::Result<()> {
 
 /// Sets the empty cluster's store aside for that of a generation. A crash may interrupt any step.
 fn switch(data_dir: &Path, generation: u64) -> io::Result<()> {
-    let (new, used) = (filled(data_dir, generation).join("audit"), data_dir.join("audit"));
+    let new = filled(data_dir, generation).join("audit");
+    let used = data_dir.join("audit");
     if new.try_exists()? {
         if used.try_exists()? {
             fs::rename(&used, data_dir.join(format!("audit.before-restore-{generation}")))?;

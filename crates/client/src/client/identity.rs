@@ -59,7 +59,8 @@ impl Client {
             Security::Bearer(bearer) if !self.is_background => bearer,
             _ => return self.ask_all(what, attempt, was_open).await,
         };
-        let (mut was_refused, mut pauses) = (false, 0);
+        let mut was_refused = false;
+        let mut pauses = 0;
         loop {
             self.refresh_login().await?;
             let answer = self.ask_all(what, attempt, was_open).await;

@@ -44,19 +44,23 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = client.among(|address| args.all || configured.iter().any(|one| one == address))?;
     let until = Instant::now() + client.timeout();
     let group = client.group().unwrap_or(GLOBAL_NAME).to_owned();
-    let (index, all) = (args.index, args.all);
+    let index = args.index;
+    let all = args.all;
     let mut message = pb::WaitAppliedRequest { index, all, of_group: group.clone(), wait_ms: 0 };
-    let (named, client) = (&client, client.in_group(GLOBAL_NAME));
+    let named = &client;
+    let client = client.in_group(GLOBAL_NAME);
     // With --all, agents that do not reply would make this one look slow.
     let mut agents =
         ask(&client, &pb::WaitAppliedRequest { all: false, ..message.clone() }).await?;
     check_group_is_clear(index, &named.other_groups())?;
-    let (mut is_whole, member) = (!all, client.last_asked());
+    let mut is_whole = !all;
+    let member = client.last_asked();
     while !is_whole || agents.iter().any(is_awaited) && Instant::now() < until {
         let begun = Instant::now();
         let wait = until.saturating_duration_since(begun).min(LONGEST_WAIT);
         message.wait_ms = millis(wait);
-        (agents, is_whole) = (hold(&client, &member, &message).await?, true);
+        agents = hold(&client, &member, &message).await?;
+        is_whole = true;
         if agents.iter().any(is_awaited) {
             tokio::time::sleep_until(until.min(begun + LEAST_ROUND)).await;
         }
@@ -122,7 +126,8 @@ fn judge(
     let lags = |agent: &pb::AgentApplied| format!("{} {}", shown(&agent.name), state(agent, index));
     let lagging: Vec<String> = agents.iter().filter(|it| is_awaited(it)).map(lags).collect();
     if !lagging.is_empty() {
-        let (waited, who) = (humanize::duration(millis(waited)), lagging.join("; "));
+        let waited = humanize::duration(millis(waited));
+        let who = lagging.join("; ");
         let message = format!("index {index} of group {group} is not served after {waited}: {who}");
         let next = "wait again with a longer --timeout, or see `holdfast doctor`; each group has its own \
          indexes, and --in selects the group";
@@ -165,7 +170,8 @@ mod tests {
     use super::*;
 
     fn agent(name: &str, state: AppliedState, index: Option<u64>) -> pb::AgentApplied {
-        let (name, problem) = (name.to_owned(), "no answer within 2s".to_owned());
+        let name = name.to_owned();
+        let problem = "no answer within 2s".to_owned();
         pb::AgentApplied { name, state: state as i32, index, problem, ..Default::default() }
     }
 

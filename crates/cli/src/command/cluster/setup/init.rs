@@ -96,7 +96,8 @@ fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Tabl
     progress(&format!("creating cluster {cluster} with agent {} at {}", host.name, host.peer.ip()));
     files.begin(&[])?;
     let mut config = install(files, &host, &keys::generate(files, &authority)?)?;
-    let (peer, api) = (host.peer.to_string(), host.api.to_string());
+    let peer = host.peer.to_string();
+    let api = host.api.to_string();
     let member = [("name", &host.name), ("region", &host.region), ("peer", &peer), ("api", &api)];
     let member: Table = member
         .into_iter()
