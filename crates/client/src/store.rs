@@ -106,12 +106,13 @@ fn is_ours(directory: &Path) -> bool {
     fs::symlink_metadata(directory).is_ok_and(|metadata| [0, user()].contains(&metadata.uid()))
 }
 
+/// Unlike [`holdfast_host::replace_files`], this needs no lock, and neither follows a link nor keeps
+/// the old owner: several commands may write at once, in a directory that other users can write.
 fn write_in(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     if !is_ours(directory) {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
-    // The draft has a unique name, because several commands may write at once.
     let mut draft = tempfile::NamedTempFile::new_in(directory)?;
     draft.write_all(text.as_bytes())?;
     draft.as_file().sync_all()?;
@@ -122,6 +123,16 @@ fn write_in(directory: &Path, name: &str, text: &str) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_link_in_place_of_a_document_is_replaced_and_not_followed() {
+        let dir = tempfile::tempdir().unwrap();
+        let other = dir.path().join("other");
+        fs::write(&other, "kept").unwrap();
+        std::os::unix::fs::symlink(&other, path(dir.path(), MEMBERS)).unwrap();
+        write_in(dir.path(), MEMBERS, "a1").unwrap();
+        assert_eq!(fs::read_to_string(other).unwrap(), "kept");
+    }
 
     #[test]
     fn a_document_stays_in_memory_until_some_directory_can_be_written() {
