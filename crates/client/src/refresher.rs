@@ -3,6 +3,7 @@
 //! The refresher has its own thread, runtime and connections, so no request waits for it or for its
 //! disk. A short command gets one round; a program that keeps running gets one every few seconds.
 
+mod confirmation;
 mod discovery;
 mod renewal;
 
@@ -34,7 +35,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a finished command waits to hear whether anything has changed.
 const EXIT_WAIT: Duration = Duration::from_millis(250);
 /// How long it then waits for the change to be stored.
-const EXIT_WAIT_FOR_CHANGE: Duration = Duration::from_secs(3);
+const EXIT_WAIT_FOR_CHANGE: Duration = Duration::from_secs(5);
 
 /// What a refresher does.
 #[derive(Debug)]
@@ -77,7 +78,7 @@ impl Refresher {
         let discovery = (settings.discovers && !is_off)
             .then(|| Discovery::load(connection, &settings, Arc::clone(&roster)));
         let renewal = match &connection.security {
-            Security::Mutual(files) => Some(Renewal::new(Arc::clone(files), settings.report)),
+            Security::Mutual(files) => Some(Renewal::new(Arc::clone(files), &settings)),
             Security::Bearer(_) | Security::Plaintext => None,
         };
         if discovery.is_some() || renewal.is_some() {

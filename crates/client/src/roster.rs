@@ -6,6 +6,9 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
+/// The most addresses that are remembered.
+const MAX_SEEN: usize = 128;
+
 /// What discovery adds to the configured addresses. It never removes one of these.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Roster {
@@ -15,9 +18,22 @@ pub(crate) struct Roster {
     pub(crate) discovered: Vec<String>,
     /// Configured addresses that are no member's, and did not lead to one at the last attempt.
     pub(crate) demoted: Vec<String>,
+    /// Every member discovered so far, even if a later list omits it. Each is asked about a new CA.
+    #[serde(default)]
+    pub(crate) seen: Vec<String>,
 }
 
 impl Roster {
+    /// Replaces the discovered members. The oldest stay in `seen`, so false lists cannot push them out.
+    pub(crate) fn set_discovered(&mut self, discovered: Vec<String>) {
+        for address in self.discovered.iter().chain(&discovered) {
+            if self.seen.len() < MAX_SEEN && !self.seen.contains(address) {
+                self.seen.push(address.clone());
+            }
+        }
+        self.discovered = discovered;
+    }
+
     /// All addresses: the configured ones, then the discovered, then the demoted.
     pub(crate) fn addresses(&self, configured: &[String]) -> Vec<String> {
         let mut all = configured.to_vec();

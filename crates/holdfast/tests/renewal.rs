@@ -19,6 +19,11 @@ fn write(sandbox: &Sandbox, file: &str, text: &str) {
     std::fs::write(sandbox.dir.path().join(file), text).expect("it can be written");
 }
 
+fn api_address(sandbox: &Sandbox) -> String {
+    let context: toml::Table = read(sandbox, "context.toml").parse().expect("TOML");
+    context["endpoints"][0].as_str().expect("an address").to_owned()
+}
+
 fn certificate(sandbox: &Sandbox, name: &str) -> CertificateFacts {
     CertificateFacts::read(&sandbox.dir.path().join(format!("{name}.pem"))).expect("PEM").remove(0)
 }
@@ -41,8 +46,7 @@ async fn refusal(sandbox: &Sandbox, name: &str) -> String {
     let [cert, key] = ["pem", "key"].map(|ending| read(sandbox, &format!("{name}.{ending}")));
     let material =
         TlsMaterial::from_pem(&cert, &key, &read(sandbox, "ca.pem"), clock::now()).expect("usable");
-    let context: toml::Table = read(sandbox, "context.toml").parse().expect("TOML");
-    let address = context["endpoints"][0].as_str().expect("an address");
+    let address = api_address(sandbox);
     let endpoint = Endpoint::from_shared(format!("https://{address}")).expect("a URL");
     let channel = endpoint.tls_config(material.client(None)).expect("usable").connect_lazy();
     let mut client = holdfast_cli::client::credentials(channel);
@@ -99,4 +103,34 @@ fn a_temporary_certificate_stays_so_when_an_administrator_renews_it() {
         sandbox.printed(line, "table");
         assert!(!certificate(sandbox, "job").is_renewable_by_client(), "{line}");
     }
+}
+
+#[test]
+fn a_client_trusts_a_new_ca_only_when_the_other_agents_do() {
+    let rotated = &Sandbox::prepared();
+    let other = &Sandbox::new();
+    let client = &Sandbox::new();
+    let copy = |file: &str, to: &Sandbox| {
+        std::fs::copy(rotated.dir.path().join(file), to.dir.path().join(file)).expect("it exists");
+    };
+    rotated.printed("ca issue workload db", "table");
+    for file in ["ca.pem", "a1.pem", "a1.key", "ada.pem", "ada.key", "seal.key"] {
+        copy(file, other);
+    }
+    for file in ["ca.pem", "db.pem", "db.key"] {
+        copy(file, client);
+    }
+    rotated.printed("ca rotate begin", "table");
+    let _agents = [rotated.start(), other.start()];
+    let has_learned = |endpoints: &str| {
+        client
+            .printed(&format!("status --cert db.pem --key db.key --endpoint {endpoints}"), "table");
+        let mut files = std::fs::read_dir(client.dir.path()).expect("it exists").flatten();
+        files.any(|file| file.file_name().to_string_lossy().contains("renewed"))
+    };
+    let both = [rotated, other].map(api_address).join(",");
+    assert!(!has_learned(&api_address(rotated)));
+    assert!(!has_learned(&both));
+    copy("ca.pem", other);
+    until("the new CA", || has_learned(&both).then_some(()));
 }

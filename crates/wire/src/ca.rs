@@ -4,6 +4,7 @@
 //! connection. Agents' certificates also hold the addresses they are dialled at. The authority is a pair of PEM texts;
 //! where to keep them is the caller's business.
 
+mod endorsement;
 mod terms;
 
 use std::net::IpAddr;
@@ -132,22 +133,32 @@ impl std::fmt::Debug for Authority {
 impl Authority {
     /// Makes an authority for a cluster. Errors: the name or the validity is not possible.
     pub fn create(cluster: &str, now: Timestamp, days: u32) -> Result<Self, CaError> {
-        Self::named(cluster, &format!("holdfast CA {cluster}"), now, days)
+        Self::named(cluster, &format!("holdfast CA {cluster}"), None, now, days)
     }
 
     /// Makes the authority that replaces this one, under a name of its own. Errors: the validity is not possible.
     pub fn successor(&self, now: Timestamp, days: u32) -> Result<Self, CaError> {
         let mark = data_encoding::HEXLOWER.encode(&serial()?.to_bytes()[..4]);
-        Self::named(&self.cluster, &format!("holdfast CA {mark} {:.43}", self.cluster), now, days)
+        let name = format!("holdfast CA {mark} {:.43}", self.cluster);
+        Self::named(&self.cluster, &name, Some(self), now, days)
     }
 
-    fn named(cluster: &str, name: &str, now: Timestamp, days: u32) -> Result<Self, CaError> {
+    fn named(
+        cluster: &str,
+        name: &str,
+        predecessor: Option<&Self>,
+        now: Timestamp,
+        days: u32,
+    ) -> Result<Self, CaError> {
         check_name("the cluster's name", cluster)?;
         let key = KeyPair::generate().map_err(library)?;
         let (mut params, _) = parameters(name, now, Terms::days(days)?)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(format!("spiffe://{cluster}"))?];
+        if let Some(predecessor) = predecessor {
+            params.subject_alt_names.push(endorsement::endorse(predecessor.issuer.key(), &key)?);
+        }
         let cert_pem = params.self_signed(&key).map_err(library)?.pem();
         Ok(Self { cluster: cluster.to_owned(), cert_pem, issuer: Issuer::new(params, key) })
     }

@@ -18,7 +18,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 use super::{Answer, Attempt, Client, HEAD_START, Member, passes_over};
 use crate::failure::{Failure, problem_of};
 use crate::refresher::Refresher;
-use crate::roster::SharedRoster;
+use crate::roster::{Roster, SharedRoster};
 use crate::stubs::cluster;
 
 impl Client {
@@ -35,6 +35,10 @@ impl Client {
     /// The addresses of the configured and the discovered agents.
     pub fn members(&self) -> Vec<String> {
         self.roster.lock().addresses(&self.connection.members)
+    }
+
+    pub(crate) fn roster(&self) -> Roster {
+        self.roster.lock().clone()
     }
 
     /// The member that answered last.

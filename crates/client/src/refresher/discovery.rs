@@ -92,7 +92,7 @@ impl Known {
             .filter(|one| !listed.contains(one) && !responds(one))
             .cloned()
             .collect();
-        self.roster.discovered = discovered;
+        self.roster.set_discovered(discovered);
         self.roster.demoted = demoted;
         if self.listed != listed || self.position.0 != report.generation {
             self.listed = listed;
@@ -269,6 +269,7 @@ mod tests {
         assert_eq!(known.roster.discovered, ["b", "c"]);
         let restored = Report { generation: 1, ..report(3, "a x") };
         assert_eq!(learn(known, "a", &restored, "a x"), "a x");
+        assert_eq!(known.roster.seen, ["b", "c", "x"], "b and c can still object to a new CA");
     }
 
     #[test]

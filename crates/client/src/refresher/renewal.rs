@@ -1,7 +1,8 @@
 //! Renews the client's certificate, and follows a rotation of the CA.
 //!
-//! A client trusts the new CA once an agent does, renews once an agent presents a certificate from
-//! it, and drops the old CA after an agent has. An agent that lags behind undoes none of this.
+//! A client trusts the new CA if the old one has endorsed it and the agents confirm it. It renews
+//! once an agent presents a certificate from it, and drops the old CA after an agent has. An agent
+//! that lags behind undoes none of this.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +12,8 @@ use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::{INTERVAL, Round};
+use super::confirmation::confirm;
+use super::{INTERVAL, Round, Settings};
 use crate::certificate_reload::{Following, Part};
 use crate::failure::Failure;
 use crate::stubs::credentials;
@@ -24,6 +26,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(60);
 pub(super) struct Renewal {
     files: Arc<Following>,
     report: fn(&str),
+    discovers: bool,
     /// The serial and the problem that were reported last.
     serial: String,
     problem: String,
@@ -32,11 +35,12 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    pub(super) fn new(files: Arc<Following>, report: fn(&str)) -> Self {
+    pub(super) fn new(files: Arc<Following>, settings: &Settings) -> Self {
         let serial = files.material().certificate().serial.clone();
         Self {
             files,
-            report,
+            report: settings.report,
+            discovers: settings.discovers,
             serial,
             problem: String::new(),
             pause: Duration::ZERO,
@@ -74,11 +78,21 @@ impl Renewal {
         if !round.is_first {
             self.files.reload().map_err(|error| Failure::error(error.to_string()))?;
         }
-        let agents_signer = self.update_authorities(round).await?;
+        // A rejected CA must not keep the certificate from being renewed.
+        let agents_signer = self.update_authorities(round).await;
+        self.renew_if_due(round, agents_signer.as_ref().ok().and_then(Option::as_ref)).await?;
+        agents_signer.map(drop)
+    }
+
+    async fn renew_if_due(
+        &mut self,
+        round: &Round,
+        agents_signer: Option<&CertificateFacts>,
+    ) -> Result<(), Failure> {
         let material = self.files.material();
         let bundle = material.authorities();
         let is_superseded =
-            agents_signer.is_some_and(|newer| material.signer().precedes(&newer, bundle));
+            agents_signer.is_some_and(|newer| material.signer().precedes(newer, bundle));
         let is_due = is_superseded || material.certificate().renewal_starts() <= crate::now();
         let is_paused = self.failed_at.is_some_and(|at| at.elapsed() < self.pause);
         if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
@@ -108,6 +122,13 @@ impl Renewal {
         let bundle = next_bundle(&material, &offered);
         if bundle != material.authorities() && !self.files.is_beside_ca_key() {
             round.found_change();
+            let new =
+                Vec::from_iter(bundle.iter().filter(|one| !material.authorities().contains(one)));
+            if !new.is_empty() {
+                confirm(&client.apart(), &new, self.discovers)
+                    .await
+                    .inspect_err(|_| client.pass_over())?;
+            }
             let pem: String = bundle.iter().map(CertificateFacts::pem).collect();
             self.files.replace(&material, Part::Authorities, &pem)?;
         }
@@ -115,7 +136,10 @@ impl Renewal {
     }
 }
 
-fn request(material: &TlsMaterial, authorities_only: bool) -> pb::RenewCertificateRequest {
+pub(super) fn request(
+    material: &TlsMaterial,
+    authorities_only: bool,
+) -> pb::RenewCertificateRequest {
     let trusted = material.authorities().iter().map(|one| one.fingerprint.to_string()).collect();
     pb::RenewCertificateRequest { authorities_only, trusted }
 }
@@ -132,7 +156,7 @@ fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<Cert
         one.is_authority_of(cluster) && !offered.contains(one) && one.precedes(signer, trusted)
     };
     let is_new = |one: &&CertificateFacts| {
-        one.is_authority_of(cluster) && !trusted.contains(one) && signer.precedes(one, offered)
+        one.is_authority_of(cluster) && !trusted.contains(one) && one.is_endorsed_by(signer)
     };
     let kept = trusted.iter().filter(|one| !is_retired(one));
     kept.chain(offered.iter().filter(is_new)).cloned().collect()
@@ -188,9 +212,14 @@ mod tests {
         let old = &Authority::create("c", now(), 100).unwrap();
         let new = &old.successor(now(), 100).unwrap();
         let other = &Authority::create("other", now(), 100).unwrap();
+        let namesake = &Authority::create("c", now(), 100).unwrap();
+        let unrelated = &namesake.successor(now(), 100).unwrap();
+        let late = &old.successor(now(), 100).unwrap();
         let facts = |all: Vec<&Authority>| Vec::from_iter(all.iter().map(|it| it.facts().unwrap()));
         for (case, own, offered, expected) in [
             ("begin", material(old, &[old]), vec![old, new, other], vec![old, new]),
+            ("not endorsed", material(old, &[old]), vec![old, namesake, unrelated], vec![old]),
+            ("a retired key", material(new, &[old, new]), vec![old, new, late], vec![old, new]),
             ("an agent before begin", material(old, &[old, new]), vec![old], vec![old, new]),
             ("drop", material(new, &[other, old, new]), vec![new], vec![other, new]),
             ("an agent before drop", material(new, &[new]), vec![old, new], vec![new]),

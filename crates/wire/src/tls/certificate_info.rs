@@ -84,12 +84,16 @@ impl CertificateFacts {
         else {
             return false;
         };
-        let key: &[u8] = &signer.public_key().subject_public_key.data;
-        let signed: &[u8] = own.tbs_certificate.as_ref();
-        let signature: &[u8] = &own.signature_value.data;
-        let known = super::material::provider().signature_verification_algorithms.all;
         own.issuer().as_raw() == signer.subject().as_raw()
-            && known.iter().any(|one| one.verify_signature(key, signed, signature).is_ok())
+            && authority.has_signed(own.tbs_certificate.as_ref(), &own.signature_value.data)
+    }
+
+    /// Whether the key of this certificate made a signature.
+    pub(crate) fn has_signed(&self, message: &[u8], signature: &[u8]) -> bool {
+        let Ok((_, own)) = X509Certificate::from_der(&self.der) else { return false };
+        let key: &[u8] = &own.public_key().subject_public_key.data;
+        let known = super::material::provider().signature_verification_algorithms.all;
+        known.iter().any(|one| one.verify_signature(key, message, signature).is_ok())
     }
 
     /// The fields that a revocation can match.
