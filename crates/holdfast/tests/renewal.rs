@@ -85,7 +85,7 @@ async fn workloads_and_the_operators_of_members_renew_and_nobody_else() {
     issue_aged(sandbox, User, "operator@gone", false);
     for (name, why) in [
         ("db", "revoked"),
-        ("migration", "--no-renew"),
+        ("migration", "--days"),
         ("bob", "personal"),
         ("operator@gone", "not a member"),
     ] {
@@ -95,14 +95,22 @@ async fn workloads_and_the_operators_of_members_renew_and_nobody_else() {
 }
 
 #[test]
-fn a_temporary_certificate_stays_so_when_an_administrator_renews_it() {
+fn access_for_some_days_ends_unless_renewal_is_asked_for() {
     let sandbox = &Sandbox::prepared();
-    for line in
-        ["ca issue workload job --days 7 --no-renew", "ca renew job", "ca renew job --keep-key"]
-    {
+    for (line, name, renews) in [
+        ("ca issue workload job --days 365", "job", false),
+        ("ca renew job", "job", false),
+        ("ca renew job --keep-key", "job", false),
+        ("ca renew job --days 400 --auto-renew", "job", true),
+        ("ca issue workload db", "db", true),
+        ("ca renew db --days 7", "db", false),
+        ("ca issue workload web --days 7 --auto-renew", "web", true),
+        ("ca renew web", "web", true),
+    ] {
         sandbox.printed(line, "table");
-        assert!(!certificate(sandbox, "job").is_renewable_by_client(), "{line}");
+        assert_eq!(certificate(sandbox, name).is_renewable_by_client(), renews, "{line}");
     }
+    assert!(sandbox.printed("ca renew web --days 7", "json").contains("add --auto-renew"));
 }
 
 #[test]

@@ -268,8 +268,8 @@ impl Authority {
             params.not_after =
                 rcgen::date_time_ymd(1970, 1, 1) + Duration::from_secs(ends.0 / 1000);
         }
-        let is_short = terms.lifetime < terms::USUAL_LIFETIME || expires == ends;
-        if terms.temporary || is_short && subject.role != CertificateRole::Agent {
+        let is_unusual = terms.lifetime != terms::USUAL_LIFETIME || expires == ends;
+        if terms.temporary || is_unusual && subject.role != CertificateRole::Agent {
             let mark = if terms.temporary { terms::NOT_RENEWABLE } else { terms::RENEWABLE };
             params.distinguished_name.push(DnType::from_oid(&terms::DESCRIPTION), mark);
         }

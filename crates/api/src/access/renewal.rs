@@ -37,7 +37,7 @@ pub(super) async fn renew(
     let is_agent = subject.role == CertificateRole::Agent;
     if !is_agent && !shown.is_renewable_by_client() {
         return Err(refused(
-            "personal certificates and those issued with --no-renew cannot renew themselves",
+            "personal certificates and those issued with --days alone cannot renew themselves",
         ));
     }
     let authority = authority(context)?;

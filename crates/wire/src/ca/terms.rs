@@ -13,9 +13,9 @@ use crate::tls::CertificateFacts;
 pub(super) const DESCRIPTION: [u64; 4] = [2, 5, 4, 13];
 /// The description of a temporary certificate.
 pub(super) const NOT_RENEWABLE: &str = "not renewable";
-/// The description of a short-lived certificate that is not temporary.
+/// The description of a certificate that has an unusual lifetime, but is not temporary.
 pub(super) const RENEWABLE: &str = "renewable";
-/// Earlier releases had no descriptions, and a lifetime below this was the way to limit access.
+/// Earlier releases had no descriptions, and another lifetime than this was the way to limit access.
 pub(super) const USUAL_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// What precedes the host in the name of the administrator that `init` and `join` create.
 pub const OPERATOR_PREFIX: &str = "operator@";
@@ -56,8 +56,8 @@ impl Terms {
             })
         };
         let is_agent = certificate.identity.as_ref().is_some_and(|it| it.kind == ActorKind::Agent);
-        let is_short = !is_agent && lifetime < USUAL_LIFETIME;
-        let temporary = is_marked(NOT_RENEWABLE) || is_short && !is_marked(RENEWABLE);
+        let is_unusual = !is_agent && lifetime != USUAL_LIFETIME;
+        let temporary = is_marked(NOT_RENEWABLE) || is_unusual && !is_marked(RENEWABLE);
         Self { lifetime: lifetime.min(DAY * MAX_VALIDITY_DAYS), temporary }
     }
 }
@@ -96,8 +96,8 @@ mod tests {
     use crate::ca::{parameters, uri};
 
     #[test]
-    fn a_short_certificate_of_an_earlier_release_is_temporary() {
-        for (days, is_renewable) in [(7, false), (365, true)] {
+    fn a_certificate_of_an_earlier_release_renews_only_with_the_default_lifetime() {
+        for (days, is_renewable) in [(7, false), (365, true), (400, false)] {
             let terms = Terms::days(days).unwrap();
             let (mut unmarked, _) = parameters("db", Timestamp(1_795_000_000_000), terms).unwrap();
             unmarked.subject_alt_names.push(uri("spiffe://c/workload/db".to_owned()).unwrap());

@@ -88,12 +88,12 @@ pub(crate) struct IssueArgs {
     /// Directory for the new files [default: the CA directory].
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Validity of the certificate, in days.
-    #[arg(long, default_value_t = DAYS, value_name = "DAYS")]
-    days: u32,
-    /// Do not let the holder renew the certificate, so that its access ends after --days.
-    #[arg(long, conflicts_with = "address")]
-    no_renew: bool,
+    /// Validity of the certificate, in days; a workload's access then ends [default: 365, and a workload renews it].
+    #[arg(long, value_name = "DAYS")]
+    days: Option<u32>,
+    /// Let a workload renew its certificate although --days is given.
+    #[arg(long)]
+    auto_renew: bool,
 }
 
 /// What a certificate entitles to.
@@ -175,6 +175,9 @@ fn issue(args: IssueArgs, endpoints: &[String]) -> Result<Page, Failure> {
             "--address and --dns are only for agents: users and workloads accept no connections",
         ));
     }
+    if args.auto_renew && args.role != RoleArg::Workload {
+        return Err(Failure::usage("--auto-renew is only for workloads").next("leave it out"));
+    }
     let subject = Subject {
         role: args.role.into(),
         name: args.name,
@@ -182,8 +185,9 @@ fn issue(args: IssueArgs, endpoints: &[String]) -> Result<Page, Failure> {
         dns_names: args.dns,
         addresses: args.address,
     };
-    let issued = Terms::days(args.days)
-        .map(|terms| Terms { temporary: args.no_renew, ..terms })
+    let temporary = !is_agent && args.days.is_some() && !args.auto_renew;
+    let issued = Terms::days(args.days.unwrap_or(DAYS))
+        .map(|terms| Terms { temporary, ..terms })
         .and_then(|terms| authority.issue_on(&subject, clock::now(), terms))
         .map_err(|error| Failure::error(error.to_string()))?;
     let out = args.out.unwrap_or_else(|| args.dir.clone());
@@ -289,8 +293,8 @@ mod tests {
                 dns: vec![],
                 dir: dir.into(),
                 out: None,
-                days: 5,
-                no_renew: false,
+                days: Some(5),
+                auto_renew: false,
             },
             &[],
         )

@@ -39,7 +39,15 @@ fn subject() -> Subject {
 
 fn renew_in(dir: &Path, names: &[&str], keep_key: bool) -> Result<Page, Failure> {
     let (all, names) = (names.is_empty(), names.iter().map(ToString::to_string).collect());
-    renew::run(&renew::Args { names, all, dir: dir.into(), days: None, keep_key, new_key: false })
+    renew::run(&renew::Args {
+        names,
+        all,
+        dir: dir.into(),
+        days: None,
+        auto_renew: false,
+        keep_key,
+        new_key: false,
+    })
 }
 
 fn filed(dir: &Path) -> CertificateFacts {

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_types::{Timestamp, pem};
-use holdfast_wire::ca::{Authority, CaError, Subject, Terms};
+use holdfast_wire::ca::{Authority, CaError, CertificateRole, Subject, Terms};
 use holdfast_wire::tls::CertificateFacts;
 use serde_json::{Value, json};
 
@@ -30,9 +30,12 @@ pub(crate) struct Args {
     /// Directory containing ca.pem and ca.key.
     #[arg(long, default_value = ".", value_name = "DIR")]
     pub(super) dir: PathBuf,
-    /// Validity of the certificates, in days [default: same as before].
+    /// Validity of the certificates, in days; a workload's access then ends [default: same as before].
     #[arg(long, value_name = "DAYS")]
     pub(super) days: Option<u32>,
+    /// Let workloads renew the new certificates themselves, whatever their validity.
+    #[arg(long)]
+    pub(super) auto_renew: bool,
     /// Keep the private keys, so that only certificates have to be copied.
     #[arg(long, conflicts_with = "new_key")]
     pub(super) keep_key: bool,
@@ -49,6 +52,7 @@ pub(super) struct Renewer<'a> {
     /// The authority that signs, and the one that it replaces.
     pub(super) signers: Vec<CertificateFacts>,
     pub(super) days: Option<u32>,
+    auto_renew: bool,
     /// Whether keys are new; by the directory's files if `None`.
     pub(super) new_key: Option<bool>,
 }
@@ -72,7 +76,7 @@ impl<'a> Renewer<'a> {
             let own = bundle.iter().position(|one| signers.contains(one)).unwrap_or(0);
             signers.extend(bundle.into_iter().take(own));
         }
-        Ok(Self { store, authority, signers, days: None, new_key: None })
+        Ok(Self { store, authority, signers, days: None, auto_renew: false, new_key: None })
     }
 
     /// The authority of ours that signed a certificate.
@@ -103,7 +107,11 @@ impl<'a> Renewer<'a> {
         let before = (old.facts.ends.0.saturating_sub(old.facts.begins.0) / DAY_MS).max(1);
         let before = u32::try_from(before).ok().filter(|_| old.facts.ends < signer.ends);
         let days = self.days.or(before).unwrap_or(DAYS);
-        let temporary = Terms::of(&old.facts).temporary;
+        let temporary = match subject.role {
+            CertificateRole::Workload if self.auto_renew => false,
+            CertificateRole::Workload if self.days.is_some() => true,
+            _ => Terms::of(&old.facts).temporary,
+        };
         let terms = Terms { temporary, ..Terms::days(days).map_err(failed)? };
         let has_key = old.file.with_extension("key").exists();
         let (cert_pem, key_pem) = if self.new_key.unwrap_or(has_key || is_revoked) {
@@ -165,7 +173,8 @@ pub(super) fn run(args: &Args) -> Result<Page, Failure> {
     let store = Store(&args.dir);
     let _lock = store.lock()?;
     let new_key = (args.new_key || args.keep_key).then_some(args.new_key);
-    let renewer = Renewer { days: args.days, new_key, ..Renewer::of(store)? };
+    let renewer =
+        Renewer { days: args.days, auto_renew: args.auto_renew, new_key, ..Renewer::of(store)? };
     let (mut successors, mut passed) = (Vec::new(), Vec::new());
     let mut files: Vec<PathBuf> = args.names.iter().map(|name| file_of(name, &args.dir)).collect();
     files.sort();
@@ -186,6 +195,14 @@ pub(super) fn run(args: &Args) -> Result<Page, Failure> {
             ));
         } else {
             successors.push(renewer.successor(old, clock::now())?);
+        }
+    }
+    for Successor { old, new, .. } in &successors {
+        if old.facts.is_renewable_by_client() && !new.is_renewable_by_client() {
+            passed.push(format!(
+                "{} cannot renew this certificate itself; to allow that, add --auto-renew",
+                new.holder
+            ));
         }
     }
     let (table, renewed) = renewer.replace(&successors)?;
