@@ -65,6 +65,12 @@ impl Session {
         self.connect(Endpoints::Seeds)
     }
 
+    /// A client for a result that is about one agent, which must be one that the user has named.
+    pub(crate) fn client_of_named_agents(&self) -> Result<Client, Failure> {
+        let client = self.client()?;
+        client.among(|address| client.connection().members.iter().any(|one| one == address))
+    }
+
     fn connect(&self, endpoints: Endpoints) -> Result<Client, Failure> {
         let request_id =
             self.options.request_id.unwrap_or_else(|| RequestId(uuid::Uuid::new_v4().as_u128()));

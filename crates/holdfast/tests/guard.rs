@@ -323,6 +323,13 @@ fn a_restarted_guard_and_the_cli_outlive_the_only_agent_that_they_were_given() {
     stage.sandbox.printed("status", "table");
     let exact = stage.sandbox.run(&format!("status {only_first}"));
     assert_eq!(exact.status.code(), Some(4), "a command asks only the agents in --endpoint");
+    for line in ["audit verify", "dns dump", "wait-applied 1"] {
+        assert_eq!(
+            stage.sandbox.run(line).status.code(),
+            Some(4),
+            "{line} is about the stopped agent"
+        );
+    }
 }
 
 #[test]

@@ -38,10 +38,7 @@ pub(crate) struct Args {
 
 /// Waits, for as long as `--timeout` says.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let client = session.client()?;
-    // Without --all the result is about one agent, which must be one that the user has named.
-    let configured = &client.connection().members;
-    let client = client.among(|address| args.all || configured.iter().any(|one| one == address))?;
+    let client = if args.all { session.client()? } else { session.client_of_named_agents()? };
     let until = Instant::now() + client.timeout();
     let group = client.group().unwrap_or(GLOBAL_NAME).to_owned();
     let index = args.index;
