@@ -74,7 +74,7 @@ pub enum StartError {
     #[error(
         "the raft log in {place} is damaged and cannot be read: {why}; what this agent promised is lost with it, so it must \
          not vote again: run `holdfast cluster remove {agent}` on another agent, move the data directory aside, and let the \
-         agent in under a new id with `holdfast cluster add`"
+         agent in under a new id with `holdfast join` (after a manual setup: `holdfast cluster add`)"
     )]
     Unreadable {
         /// The directory.

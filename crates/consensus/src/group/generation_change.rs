@@ -228,7 +228,7 @@ impl Following {
         }
         self.machine.halt(format!(
             "the group was recovered by force without this agent: it is of generation {}, this agent of {}; stop this agent, \
-             move its data directory aside, and let it join under a new number: holdfast cluster add",
+             move its data directory aside, and let it join under a new id: holdfast join (after a manual setup: holdfast cluster add)",
             Generation(by),
             Generation(self.link.generation.number())
         ));

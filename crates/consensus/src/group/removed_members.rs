@@ -111,7 +111,7 @@ fn dismiss(link: &Link, machine: &StateMachine) {
     if machine.halted().borrow().is_none() {
         machine.halt(format!(
             "agent {} was removed from the group; stop it, or move its data directory aside and let it join under a new \
-             number: holdfast cluster add",
+             id: holdfast join (after a manual setup: holdfast cluster add)",
             link.me
         ));
     }
@@ -169,6 +169,7 @@ mod tests {
         cluster.wait_status(removed, |status| status.role == RaftRole::Stopped).await;
         let why = cluster.status(removed).halted.expect("it says why");
         assert!(why.contains("was removed") && why.contains("cluster add"), "{why}");
+        assert!(why.contains("holdfast join"), "{why}");
         assert!(cluster.group(removed).is_dismissed());
         // Nobody is left who would answer in its place.
         for id in [leader, 6 - leader - removed] {

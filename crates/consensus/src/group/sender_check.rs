@@ -77,7 +77,7 @@ fn check_sender(
         (None, _) if is_raft(kind) || matches!(kind, IDENTIFY | FAREWELL) => Ok(()),
         (None, _) => Err(denied(format!(
             "agent {from} is not known here as a member, and only members may ask for {}; look at `holdfast cluster \
-             status`, and add it with `holdfast cluster add` if it is missing there",
+             status`, and if it is missing there, run `holdfast join` on it (after a manual setup: `holdfast cluster add`)",
             kind.label()
         ))),
     }

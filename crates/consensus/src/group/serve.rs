@@ -171,7 +171,7 @@ impl Group {
         };
         crate::metrics::refused(&self.0.label, reason);
         if refusal.reason == RefusalReason::Denied && self.0.denials.is_news(&refusal.message) {
-            tracing::warn!(message = refusal.message, "a peer said what it may not say");
+            tracing::warn!(message = refusal.message, "denied a message from a peer");
         } else {
             tracing::debug!(reason, message = refusal.message, "a peer's message was refused");
         }
