@@ -1,5 +1,6 @@
 //! A member that has no state yet, or has lost it.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_state::cluster::membership::Membership;
@@ -17,14 +18,31 @@ impl Group {
         self.0.rival.lately()
     }
 
+    /// Records a message of a cluster that knows this agent with another data directory.
+    ///
+    /// The only member of a static list cannot tell a lost disk from its first start, and founds a
+    /// cluster. That one stops here, unless it has something to serve by now.
+    pub(super) fn note_rival(&self, repair: &str) {
+        self.0.rival.now();
+        let config = &self.0.config;
+        let founds_unasked = config.bootstrap == Bootstrap::Static && config.founding.is_none();
+        if founds_unasked && self.members_to_restore().is_ok_and(|it| it.members.len() == 1) {
+            self.0.is_accidental.store(true, Ordering::Relaxed);
+            self.halt(&format!("two clusters have the same name, and this one is empty: {repair}"));
+        }
+    }
+
     /// Returns `true` if this member has no state, so that its view says nothing about the cluster.
     pub fn is_empty(&self) -> bool {
         let has_members = !self.view().borrow().members.is_empty();
         !has_members && self.0.log.as_ref().is_none_or(LogStore::is_new)
     }
 
-    /// Returns `true` if this member is empty, and does not form a group by itself.
+    /// Returns `true` if this member lacks the cluster's data, and does not form a group by itself.
     pub fn awaits_data(&self) -> bool {
+        if self.0.is_accidental.load(Ordering::Relaxed) {
+            return true;
+        }
         self.0.config.bootstrap != Bootstrap::Static && self.0.log.is_some() && self.is_empty()
     }
 
@@ -41,5 +59,35 @@ impl Group {
             voters: [me.id].into(),
             ..Membership::default()
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Storage;
+    use crate::log_store::MemoryDisk;
+    use crate::testing_net::{Cluster, member};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_cluster_founded_on_a_wiped_disk_stops_unless_it_is_in_use() {
+        for is_used in [false, true] {
+            let mut cluster = Cluster::formed(3).await;
+            cluster.declare(cluster.leader().await, 1).await;
+            cluster.stop(1).await;
+            cluster.storages.insert(1, Storage::Memory(MemoryDisk::default()));
+            cluster.net.isolate(&[1]);
+            cluster.start(1).await;
+            cluster.group(1).initialize(&[member(1)]).await.expect("it knows nobody to ask");
+            cluster.leader_among(&[1]).await;
+            if is_used {
+                cluster.declare(1, 2).await;
+            }
+            cluster.net.heal();
+            tokio::time::sleep(std::time::Duration::from_secs(5)).await;
+            assert!(cluster.group(1).has_rival());
+            assert_eq!(cluster.status(1).halted.is_none(), is_used);
+            assert_eq!(cluster.group(1).awaits_data(), !is_used);
+            cluster.declare(cluster.leader_among(&[2, 3]).await, 3).await;
+        }
     }
 }

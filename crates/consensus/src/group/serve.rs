@@ -385,7 +385,7 @@ impl Group {
             if self.0.log.as_ref().is_some_and(|log| log.last_index() == 0) {
                 self.0.machine.halt_for_now(text.clone());
             } else {
-                self.0.rival.now();
+                self.note_rival(&text);
             }
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }

@@ -318,11 +318,7 @@ impl Parts {
         let stop = CancellationToken::new();
         let places = Arc::new(Semaphore::new(IN_FLIGHT_LIMIT));
         let label = config.group.to_string();
-        let initial = raft.as_ref().err().map_or_else(
-            || GroupStatus { generation: link.generation.number(), ..GroupStatus::default() },
-            |reason| GroupStatus::halted(link.generation.number(), reason.clone()),
-        );
-        let (sender, status) = watch::channel(initial);
+        let (sender, status) = watch::channel(initial_status(&link, &raft));
         // The replica's view would keep the state of this start in memory for good.
         let relayed = watch::Sender::new(Arc::<View>::default());
         let proposer = raft.map(|raft| {
@@ -370,6 +366,7 @@ impl Parts {
             _status_sender: sender,
             heard,
             rival: Heard::new(super::bootstrap::RIVAL_REMEMBERED),
+            is_accidental: false.into(),
             denials: Denials::default(),
             samples: super::adaptive_timers::Samples::default(),
             relayed,
@@ -384,6 +381,14 @@ impl Parts {
             renewal,
             stop,
         }))
+    }
+}
+
+fn initial_status(link: &Link, raft: &Result<Raft, String>) -> GroupStatus {
+    let generation = link.generation.number();
+    match raft {
+        Ok(_) => GroupStatus { generation, ..GroupStatus::default() },
+        Err(reason) => GroupStatus::halted(generation, reason.clone()),
     }
 }
 
