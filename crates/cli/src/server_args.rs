@@ -4,7 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::time::Duration;
 
+use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_host::variables::ConfigVariable;
+use holdfast_state::backup::restoration::check_pause;
 use holdfast_state::cluster::agent_roles::AgentRoles;
 use holdfast_types::{AgentName, DnsName, RegionName};
 
@@ -71,14 +73,28 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "DIR", requires = "backups")]
     pub keys: Option<PathBuf>,
     /// Reason for the restore, recorded in the audit log.
-    #[arg(long, value_name = "TEXT", requires = "backups")]
+    #[arg(long, value_name = "TEXT", value_parser = restore_reason, requires = "backups")]
     pub reason: Option<String>,
     /// Pause automatic failover for this long after the restore.
-    #[arg(long, value_name = "DURATION", value_parser = crate::humanize::parse_duration, requires = "backups")]
+    #[arg(long, value_name = "DURATION", value_parser = restore_pause, requires = "backups")]
     pub pause: Option<Duration>,
     /// Restore even if the files lack the earliest audit records; the audit log then starts later.
     #[arg(long, requires = "backups")]
     pub without_older_audit: bool,
+}
+
+/// The agent checks this and the reason too, but only after the host has been set up.
+fn restore_pause(text: &str) -> Result<Duration, String> {
+    let pause = crate::humanize::parse_duration(text)?;
+    check_pause(pause)?;
+    Ok(pause)
+}
+
+fn restore_reason(text: &str) -> Result<String, String> {
+    if text.len() > LONGEST_REASON {
+        return Err(format!("at most {LONGEST_REASON} bytes are allowed"));
+    }
+    Ok(text.to_owned())
 }
 
 /// The options that `init` and `join` share.

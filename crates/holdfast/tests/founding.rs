@@ -184,3 +184,14 @@ fn a_join_names_the_delegation_of_its_regions_zone() {
     assert!(!printed.contains("no quorum"), "{printed}");
     refused(&ns1.run("ca revoke --name user: --reason test"), "not the name of a certificate");
 }
+
+#[test]
+fn a_restore_with_an_invalid_option_writes_nothing() {
+    let sandbox = Sandbox::new();
+    let host = Host::new(&sandbox, "ns4", "eu");
+    let long_reason = format!("--reason {}", "x".repeat(501));
+    for (option, why) in [("--pause 9999d", "1s to 30d"), (long_reason.as_str(), "500 bytes")] {
+        refused(&host.configure(&format!("{RESTORE} {option}")), why);
+        assert!(!host.path("").exists());
+    }
+}

@@ -10,6 +10,7 @@ use holdfast_consensus::{RestoreError, RestorePlace, at_length};
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::audit::chain::{Head, Link, Record};
+use holdfast_state::backup::restoration::check_pause;
 use holdfast_state::{Actor, Snapshot, State};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::BACKUP_RESTORE;
@@ -28,8 +29,6 @@ use crate::server::services::check_reason;
 pub(crate) const LARGEST_PART: usize = 16 << 20;
 /// The largest state, as of a snapshot that members send each other.
 const LARGEST_STATE: u64 = 1 << 30;
-/// Shortest and longest pause, as of any order.
-const PAUSES: (Duration, Duration) = (Duration::from_secs(1), Duration::from_hours(30 * 24));
 /// Longest name of an agent.
 const LONGEST_NAME: usize = 63;
 
@@ -66,9 +65,7 @@ impl Restores {
             return Err(Refusal::field("head.agent", "it is longer than the name of an agent"));
         }
         let pause = Duration::from_millis(head.pause_ms);
-        if !pause.is_zero() && !(PAUSES.0..=PAUSES.1).contains(&pause) {
-            return Err(Refusal::field("head.pause_ms", "a pause must last 1s to 30d"));
-        }
+        check_pause(pause).map_err(|why| Refusal::field("head.pause_ms", why))?;
         if head.state_bytes > LARGEST_STATE {
             return Err(Refusal::field("head.state_bytes", "a state has at most 1 GiB"));
         }

@@ -20,6 +20,16 @@ const SKIPPED_SERIALS: (u64, u64) = (1 << 22, 100);
 /// Most serials that are skipped, so that secondaries still see an increase (RFC 1982).
 const MOST_SKIPPED_SERIALS: u32 = 1 << 30;
 
+/// Checks the pause after a restore; zero means none. Errors: the allowed range.
+pub fn check_pause(pause: Duration) -> Result<(), &'static str> {
+    let allowed = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
+    if pause.is_zero() || allowed.contains(&pause) {
+        Ok(())
+    } else {
+        Err("a pause must last 1s to 30d")
+    }
+}
+
 /// The facts of a restore that its audit record holds.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoredBackup {
