@@ -76,6 +76,9 @@ async fn workloads_and_the_operators_of_members_renew_and_nobody_else() {
         write(sandbox, &format!("{name}.old"), &old.pem());
     }
 
+    let unconfirmed = sandbox.run("ca revoke --name user:db --reason leaked");
+    assert!(!unconfirmed.status.success());
+    assert!(String::from_utf8_lossy(&unconfirmed.stderr).contains("check the role and the name"));
     sandbox.printed("ca revoke ./db.old --reason leaked --yes", "table");
     until("the revocation of the successor", || {
         (sandbox.run("status --cert db.pem --key db.key").status.code() == Some(5)).then_some(())

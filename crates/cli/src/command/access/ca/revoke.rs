@@ -83,6 +83,10 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     let named: Vec<String> = chosen.values().map(named).collect();
     let has_workload = chosen.values().any(|one| one.holder.starts_with("workload "));
     let effect = if has_workload { "; a guard that uses it stops its writer" } else { "" };
+    let shown = if session.options.yes { 0 } else { warnings.len() };
+    if shown > 0 {
+        session.out.aside(&Page::new(json!(null)).warnings(warnings.clone()));
+    }
     session.confirm(&format!("permanently revoke {}{effect}", named.join(", ")))?;
 
     // Certificates have their time of issue in whole seconds.
@@ -122,7 +126,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         "changed": answer.changed,
         "warnings": warnings,
     });
-    Ok(Page::line(data, lines.join("\n")).warnings(warnings))
+    Ok(Page::line(data, lines.join("\n")).warnings(warnings.into_iter().skip(shown)))
 }
 
 /// Warns where the revocation may cover less than was meant.
