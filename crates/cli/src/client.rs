@@ -7,3 +7,10 @@ pub(crate) use holdfast_client::{Answer, Client, Member, passes_over, rpc};
 pub(crate) fn certificate_serial(client: &Client) -> Option<String> {
     Some(client.connection().security.material()?.certificate().serial.clone())
 }
+
+/// Waits until the client has another certificate than this one.
+pub(crate) async fn renewal_of(serial: Option<&String>, client: &Client) {
+    while certificate_serial(client).as_ref() == serial {
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+    }
+}

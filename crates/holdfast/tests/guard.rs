@@ -1,5 +1,6 @@
 //! `holdfast guard` with real processes, and an agent of its own on loopback: whatever is killed or stopped, the writer ends.
 
+use std::io::Read as _;
 use std::path::Path;
 use std::process::{Child, Stdio};
 use std::time::Duration;
@@ -337,9 +338,13 @@ fn a_guard_stops_using_a_replaced_certificate_and_keeps_its_writer() {
     let stage = Stage::new("rotate", "10s");
     let _guard = stage.guard("e1", "--heartbeat beat");
     let writer = stage.started("e1", &[]);
+    let mut events = stage.sandbox.command("events --follow");
+    let mut events = Guard(events.stdout(Stdio::piped()).spawn().expect("it starts"));
+    events.0.stdout.as_mut().expect("it is piped").read_exact(&mut [0]).expect("a first event");
     // `drop` waits for every connection that was opened with the old certificate.
     for step in ["begin", "reissue", "drop"] {
         stage.sandbox.printed(&format!("ca rotate {step} --timeout 60s --yes"), "table");
     }
     assert!(Path::new("/proc").join(writer[1].to_string()).exists());
+    assert_eq!(events.0.try_wait().expect("it is ours"), None);
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
-use crate::client::{Client, rpc};
+use crate::client::{Client, certificate_serial, renewal_of, rpc};
 use crate::clock;
 use crate::command::audit::list;
 use crate::events::line;
@@ -63,7 +63,7 @@ pub(crate) async fn follow_with(
             }
             Err(Interrupted::Refused(failure)) => failure.message().to_owned(),
             Err(Interrupted::Broken(problem)) => problem,
-            Err(Interrupted::Behind) => {
+            Err(Interrupted::Behind | Interrupted::Renewed) => {
                 failures = failures.max(1);
                 seek_quorum(&client).await;
                 continue;
@@ -102,6 +102,8 @@ enum Interrupted {
     Broken(String),
     /// Its member has fallen behind the others.
     Behind,
+    /// The certificate has changed, and the stream would keep the old one in use.
+    Renewed,
 }
 
 async fn stream(
@@ -115,6 +117,8 @@ async fn stream(
         after_sequence: place.shown,
         last: if place.shown.is_some() { 0 } else { place.last },
     };
+    let serial = certificate_serial(client);
+    let mut renewed = pin!(renewal_of(serial.as_ref(), client));
     let what = "follow the audit chain";
     let mut records =
         rpc!(client.call(what), audit.tail_records(message)).await.map_err(Interrupted::Refused)?;
@@ -122,6 +126,7 @@ async fn stream(
     loop {
         let next = tokio::select! {
             biased;
+            () = &mut renewed => return Err(Interrupted::Renewed),
             next = records.next() => next,
             () = &mut behind => return Err(Interrupted::Behind),
         };

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::client::{Client, certificate_serial, passes_over, registry};
+use crate::client::{Client, certificate_serial, passes_over, registry, renewal_of};
 use crate::command::access;
 use crate::command::failover::service;
 use crate::exit::Exit;
@@ -272,13 +272,6 @@ async fn open(client: &Client, args: &Args) -> Result<Beats, Failure> {
     let send = sender.into_inner().unwrap_or_else(PoisonError::into_inner);
     let send = send.expect("the attempt that answered left its sender");
     Ok(Beats { send, answers, accepted: false, doubt: None, serial })
-}
-
-/// Waits until the client has another certificate than this one.
-async fn renewal_of(serial: Option<&String>, client: &Client) {
-    while certificate_serial(client).as_ref() == serial {
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
 }
 
 impl Args {
