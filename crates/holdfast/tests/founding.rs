@@ -93,6 +93,7 @@ fn a_wiped_first_host_waits_and_still_takes_a_backup() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");
     let agent = ns1.set_up("init");
+    ns1.shows("settings show -o csv", "exempt_outages,true");
     ns1.succeeds("apply -f all.yaml");
     ns1.succeeds("backup create all.backup");
     drop(agent);

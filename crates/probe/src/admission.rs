@@ -167,3 +167,21 @@ impl<'a> Limits<'a> {
         self.try_acquire(Lane::Slow).ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_namespace_leaves_a_quarter_of_the_slots_to_the_others() {
+        let host = Scope::new(ProbeLimit::PerHost, 16, HOST_BURST);
+        let agent = Scope::new(ProbeLimit::MaxConcurrency, 64, AGENT_BURST);
+        let sockets = ConcurrencyLimit::new(64);
+        let limits = |namespace| Limits::new([&host, &agent], Tenant::of(namespace), &sockets, 1);
+        let healthy = limits("healthy");
+        let dark = limits("dark");
+        let hanging = Vec::from_iter(std::iter::from_fn(|| dark.try_acquire(Lane::Quick).ok()));
+        assert_eq!(hanging.len(), 12);
+        assert_eq!(healthy.try_acquire(Lane::Quick).err(), None);
+    }
+}

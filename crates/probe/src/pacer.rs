@@ -84,3 +84,20 @@ pub(crate) async fn during<F: Future + Unpin>(turn: Option<Turn<'_>>, mut work: 
     }
     work.await
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_round_waits_at_most_a_second_or_a_tenth_of_its_interval() {
+        for (interval_s, delay_ms) in [(2, 200), (10, 1000), (60, 1000)] {
+            let pacer = Pacer::new(1);
+            let pacing = Pacing::regular(Duration::from_secs(interval_s));
+            let due = Instant::now();
+            let _first = pacer.wait(2, pacing, due).await.expect("a turn is free");
+            assert!(pacer.wait(2, pacing, due).await.is_none());
+            assert_eq!(due.elapsed(), Duration::from_millis(delay_ms));
+        }
+    }
+}
