@@ -70,9 +70,24 @@ pub enum FailureKind {
     Slow,
     /// The endpoint sent no heartbeat within its TTL.
     Silent,
+    /// A database's commits wait for a standby.
+    AwaitsStandby,
+    /// A database turns clients away for lack of connection slots or memory.
+    Overloaded,
+    /// A database's storage is full, broken or stalled.
+    Unwritable,
 }
 
 impl FailureKind {
+    /// Returns the kind without a database's diagnosis, as cluster versions before 19 know it.
+    #[must_use]
+    pub fn undiagnosed(self) -> Self {
+        match self {
+            Self::AwaitsStandby | Self::Overloaded | Self::Unwritable => Self::Status,
+            other => other,
+        }
+    }
+
     /// Returns `true` if the endpoint itself answered, so the network to it works.
     pub fn is_answer(self) -> bool {
         !matches!(self, Self::Timeout | Self::Unreachable | Self::NoAddress | Self::Silent)
@@ -92,6 +107,9 @@ impl FailureKind {
             Self::Content => "content",
             Self::Slow => "slow",
             Self::Silent => "silent",
+            Self::AwaitsStandby => "awaits_standby",
+            Self::Overloaded => "overloaded",
+            Self::Unwritable => "unwritable",
         }
     }
 }

@@ -33,6 +33,7 @@ use core::time::Duration;
 use holdfast_types::spec::Check;
 use holdfast_types::time::Timestamp;
 
+use crate::diagnosis::Symptom;
 use crate::failure_ratio::FailureRatio;
 use crate::latency::band;
 use crate::observation::{Observation, ObserverState, Target};
@@ -389,7 +390,13 @@ impl Sampler {
             return;
         }
         let settled = self.state == ObserverState::Down && self.failure.is_some();
-        let times = other.filter(|other| other.0 == *failure).map_or(1, |other| other.1 + 1);
+        // A named cause can hold back a failover, so it must not outlive varying failures.
+        let known = self.failure.as_ref().map(|known| known.kind);
+        let named = known.filter(|kind| Symptom::from(*kind).names_cause());
+        let continues = |other: &Failure| {
+            other == failure || named.is_some_and(|kind| kind != other.kind && kind != failure.kind)
+        };
+        let times = other.filter(|other| continues(&other.0)).map_or(1, |other| other.1 + 1);
         if !settled || times >= Self::NEW_CAUSE {
             self.failure = Some(Arc::new(failure.clone()));
         } else {

@@ -10,6 +10,7 @@
 //! forced switchover promotes a marked standby.
 
 use alloc::collections::BTreeMap;
+use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -19,6 +20,7 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::Served;
+use crate::diagnosis::{Diagnosis, LastFailover, Remedy, Symptom, WriterFault};
 use crate::overrides::Override;
 
 /// Hook action that asks for the lag of replication, in seconds.
@@ -72,6 +74,10 @@ pub struct Writer {
     pub ended_overrides: Vec<Override>,
     /// Drain that this command has created. It ends if the switchover fails.
     pub created_override: Option<OverrideId>,
+    /// What is wrong with the endpoint, while it is down.
+    pub diagnosis: Option<Diagnosis>,
+    /// The last failover, if it may not have helped.
+    pub last_failover: Option<LastFailover>,
 }
 
 impl Writer {
@@ -98,6 +104,8 @@ impl Writer {
             fence_error: None,
             ended_overrides: Vec::new(),
             created_override: None,
+            diagnosis: None,
+            last_failover: None,
         }
     }
 
@@ -110,6 +118,29 @@ impl Writer {
     /// Returns `true` if an endpoint may lack acknowledged commits.
     pub fn is_behind(&self, name: &EndpointName) -> bool {
         self.standbys.get(name).is_some_and(|standby| standby.behind)
+    }
+
+    /// Returns `true` if the endpoint is down, and a failover is not the remedy.
+    pub fn is_kept(&self) -> bool {
+        self.diagnosis.is_some_and(|it| it.fault.rule().remedy != Remedy::FailOver)
+    }
+
+    /// Returns the failover that replaced another endpoint for this symptom.
+    pub fn failover_for(&self, symptom: Symptom) -> Option<&LastFailover> {
+        let last = self.last_failover.as_ref();
+        last.filter(|last| last.symptom == symptom && last.from != self.endpoint.endpoint)
+    }
+
+    /// Describes the diagnosis, such as `eu-1 is overloaded (action: alert, no failover)`.
+    pub fn describe_diagnosis(&self) -> Option<String> {
+        let diagnosis = self.diagnosis?;
+        let rule = diagnosis.fault.rule();
+        let last = self.failover_for(diagnosis.symptom);
+        let last = last.filter(|_| diagnosis.fault == WriterFault::Recurring);
+        let until = last.map(|last| format!(" until {}", last.holds_until(&diagnosis)));
+        let until = until.unwrap_or_default();
+        let name = &self.endpoint.endpoint;
+        Some(format!("{name} {} (action: {}{until})", rule.symptom, rule.remedy.label()))
     }
 
     /// Returns a standby that fails to rejoin, with the hook's error.
@@ -182,12 +213,18 @@ pub struct Standby {
     pub avoided_until: Timestamp,
     /// Last failure of `lag`, `detach` or `rejoin`.
     pub retry: Option<WriterRetry>,
+    /// Number of times in a row that it stalled commits although it was up.
+    #[serde(default)]
+    pub stalls: u32,
+    /// Time at which it was last detached for that.
+    #[serde(default)]
+    pub stalled_at: Timestamp,
 }
 
 /// An action of the switchover hook.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WriterAction {
-    /// Measures how much data a standby lacks.
+    /// Proves that a standby can take over, and measures how much data it lacks.
     Lag,
     /// Stops the writer cleanly.
     Demote,
@@ -199,6 +236,8 @@ pub enum WriterAction {
     Detach,
     /// Makes an endpoint a standby of the writer.
     Rejoin,
+    /// Verifies a writer that fails its checks, for its diagnosis.
+    TestCommit,
 }
 
 impl WriterAction {
@@ -208,7 +247,7 @@ impl WriterAction {
             Self::Lag => LAG,
             Self::Demote => DEMOTE,
             Self::Promote => PROMOTE,
-            Self::Verify => "verify",
+            Self::Verify | Self::TestCommit => "verify",
             Self::Detach => "detach",
             Self::Rejoin => "rejoin",
         }

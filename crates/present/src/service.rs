@@ -70,6 +70,7 @@ pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
     }
     notes.extend(line.authorization.as_ref().map(humanize::writer));
     if let Some(writer) = &line.writer {
+        notes.extend((!writer.diagnosis.is_empty()).then(|| writer.diagnosis.clone()));
         let is_refused =
             line.blocked() == pb::BlockReason::Switchover && !writer.refusal.is_empty();
         notes.extend(is_refused.then(|| writer.refusal.clone()));

@@ -388,6 +388,17 @@ fn a_jitter_around_a_threshold_is_told_seldom() {
     assert!(told.len() > 50 && told.windows(2).all(|two| two[1] - two[0] >= hold), "{told:?}");
 }
 
+#[test]
+fn a_named_cause_gives_way_to_failures_that_vary() {
+    use FailureKind::{Overloaded, Refused, Timeout, Unreachable};
+    let mut sampler = Sampler::new(&check(1, 1));
+    for kind in [Overloaded, Timeout, Unreachable, Refused] {
+        let finding = Finding::Fail(Failure::new(Phase::Connect, kind, ""));
+        sampler.record(&Sample { finding, latency: ms(1), role: None }, Timestamp(0));
+    }
+    assert_eq!(sampler.opinion().failure.map(|failure| failure.kind), Some(Refused));
+}
+
 fn any_sample() -> impl Strategy<Value = Sample> {
     let kind = prop_oneof![
         Just(FailureKind::Timeout),

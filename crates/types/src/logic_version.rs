@@ -216,6 +216,8 @@ pub const BOUNDED_DAMPING: u32 = 19;
 pub const BUDGETS_BY_TIER: u32 = 19;
 /// Workloads and host operators can renew their own certificates.
 pub const CLIENT_RENEWAL: u32 = 19;
+/// A writer that fails its checks is diagnosed before it is replaced.
+pub const WRITER_DIAGNOSIS: u32 = 19;
 /// The setting `exempt_outages`.
 pub const EXEMPT_OUTAGES: u32 = 19;
 /// Panic, flapping and alerts ignore endpoints that are expected to be down, and panic needs a

@@ -74,7 +74,7 @@ fn withhold_quotes(report: &mut ProbeReport, check: &Check) {
             (&mut why.detail, may_quote)
         }
         Finding::Fail(failure) => {
-            let may_quote = match failure.kind {
+            let may_quote = match failure.kind.undiagnosed() {
                 FailureKind::Content | FailureKind::Protocol => true,
                 FailureKind::Status => check.kind.http_requests().is_empty(),
                 // A dialogue quotes the last thing that it received.

@@ -297,8 +297,10 @@ fn who_paused(view: &View, subject: &str) -> String {
 
 /// Says that a service is down, and why it does not move if a brake is the reason.
 fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
+    let diagnosis = writer_of(view, key).and_then(Writer::describe_diagnosis);
+    let diagnosis = diagnosis.map(|text| format!("; {text}")).unwrap_or_default();
     if let Some(outage) = writer_of(view, key).and_then(|it| it.outage.as_ref()) {
-        return format!("{service} is not accepting writes, because {}", outage.cause);
+        return format!("{service} is not accepting writes, because {}{diagnosis}", outage.cause);
     }
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
     let why = why.or_else(|| harmful_pin(view, key).map(|pin| pin.to_string()));
@@ -308,7 +310,7 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     }
     let is_ipv4 = view.alerts.get(key).is_some_and(|alert| alert.labels.get("family") == "ipv4");
     let clients = if is_ipv4 { "IPv4 clients" } else { "clients" };
-    format!("{clients} of {service} get no healthy endpoint{why}")
+    format!("{clients} of {service} get no healthy endpoint{why}{diagnosis}")
 }
 
 /// Returns `true` if a brake holds a move of the service; observe mode wants none.

@@ -48,9 +48,11 @@ impl State {
         let records = self.intents_of(service);
         let is_paused = self.paused_until(id).is_some();
         self.follow_evacuations(work, id, &records);
+        let excused = self.diagnose_writer(work, id);
         self.change_service(id, |service, _| {
             service.forget_old_moves(now);
             let mut health = service.observed_health(occasion.stale);
+            service.count_as_up(&excused, &mut health);
             pipeline::apply_overrides(&service.spec, &records, &mut health);
             service.apply_roles(&mut health);
             service.apply_ejections(work, &mut health, &records, now);
@@ -102,6 +104,16 @@ impl ServiceState {
             (name.clone(), health)
         };
         self.endpoints.iter().map(health).collect()
+    }
+
+    /// Keeps endpoints that are down in the selection.
+    fn count_as_up(&self, names: &[EndpointName], health: &mut Health) {
+        for name in names {
+            if let Some((health, state)) = health.get_mut(name).zip(self.endpoints.get(name)) {
+                health.judged = Verdict::Up;
+                health.up_since = (!health.stale).then_some(state.since);
+            }
+        }
     }
 
     /// The approval of one address family's move leaves the other family held.

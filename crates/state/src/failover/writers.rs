@@ -1,7 +1,7 @@
 //! Runs the switchover procedure of exclusive services ([`holdfast_failover::writer`]).
 //!
 //! ```text
-//! selection ─request─▶ switchover ─▶ selection on the writer ─▶ lease ─▶ upkeep ─▶ outage
+//! diagnosis ─▶ selection ─request─▶ switchover ─▶ selection on the writer ─▶ lease ─▶ upkeep ─▶ outage
 //! ```
 //!
 //! All of it happens when a service is evaluated, and follows from the stored record. So the next
@@ -9,10 +9,12 @@
 
 mod calls;
 mod command;
+mod diagnosis;
 mod identity;
 mod losses;
 mod plans;
 mod request;
+mod standbys;
 mod switchover;
 mod upkeep;
 
@@ -137,8 +139,12 @@ impl Pass<'_, '_> {
         self.service.spec.failover.exclusive.as_ref().is_some_and(|rules| rules.guarded)
     }
 
+    /// Compares an endpoint's fresh verdict, as the diagnosis has corrected it.
     fn is(&self, name: &EndpointName, verdict: Verdict) -> bool {
-        self.state.fresh_verdict(&self.service, name) == verdict
+        match self.state.fresh_verdict(&self.service, name) {
+            Verdict::Down if self.is_excused(name) => verdict == Verdict::Up,
+            fresh => fresh == verdict,
+        }
     }
 
     fn is_writer_down(&self) -> bool {

@@ -268,6 +268,7 @@ const SHAPES: &[Shape] = shapes! {
     Departures { times @2 }
     Dependency { service soft }
     Destination { receiver group }
+    Diagnosis { fault symptom since test_commit next_test_at }
     DialogueAction [ Send Expect ExpectBytes StartTls ]
     DialogueStep { action data }
     Direction [ away back rebuild ]
@@ -356,7 +357,8 @@ const SHAPES: &[Shape] = shapes! {
     FailoverRules { mode failback hold_down cooldown max_moves window all_down exclusive @13
         prevent_cross_region @15 reroute @15 max_hold_down @18 without_headroom @18 max_failure_percent @19 }
     Failure { phase kind detail }
-    FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent ]
+    FailureKind [ Refused Reset Timeout Unreachable NoAddress Certificate Protocol Status Content Slow Silent
+        AwaitsStandby @19 Overloaded @19 Unwritable @19 ]
     FamilyAnswer { family pool endpoints basis }
     Fault [ Silent Lame Stale SerialSkew LongTtl KeptTooLong RefusedByResolver NotAtParent NotInZone GlueMissing
         GlueMismatch DsNamesNoKey DsMistaken ]
@@ -425,6 +427,7 @@ const SHAPES: &[Shape] = shapes! {
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     KnownCertificate { serial key holder issued_at expires_at root ca ca_expires_at first_used last_used }
+    LastFailover { from symptom at seen_at repeats }
     LastMove { cause from by has_ended }
     LastNotice { at firing acknowledged reached }
     LeasedRegistration { service lease ttl endpoints replace if_revision }
@@ -652,7 +655,7 @@ const SHAPES: &[Shape] = shapes! {
     SpooledEvent { sequence at actor deed }
     SpotPhase [ Rising Blind Healing ]
     Spread [ All Weighted Multivalue { max } Sticky ]
-    Standby { behind detached avoided_until retry }
+    Standby { behind detached avoided_until retry stalls @19 stalled_at @19 }
     Standing [ Up Unsure Down ]
     StandingOrder { order key by taken_at left }
     StatusPage { title url time_zone groups receiver }
@@ -677,8 +680,10 @@ const SHAPES: &[Shape] = shapes! {
     SwitchoverOrigin [ Selection Approval Command Force ]
     SwitchoverPhase [ Check Demote Fence ]
     SwitchoverRules { hook max_lag }
+    Symptom [ Overloaded AwaitsStandby Unwritable Failing Dead ]
     Target { service endpoint check }
     TcpCheck { port send expect tls @18 dialogue @18 proxy_protocol @18 watch_connection @18 }
+    TestCommit [ Untested Passed Failed Hung HungTwice ]
     TlsCheck { port options }
     TlsOptions { server_name ca_pem verify min_days_left client_pem @3 }
     TokenScope { allow on }
@@ -711,9 +716,11 @@ const SHAPES: &[Shape] = shapes! {
     WithoutHeadroom [ Proceed Spill Approve ]
     WriteOutage { since cause alerts }
     Writer { endpoint state published unknown previous revertible switchover refusal standbys call retry outage
-        generation fence fence_after stopped needs_promotion fence_error ended_overrides @19 created_override @19 }
-    WriterAction [ Lag Demote Promote Verify Detach Rejoin ]
+        generation fence fence_after stopped needs_promotion fence_error ended_overrides @19 created_override @19
+        diagnosis @19 last_failover @19 }
+    WriterAction [ Lag Demote Promote Verify Detach Rejoin TestCommit @19 ]
     WriterCall { id action other marked revertible }
+    WriterFault [ Dead AwaitsStandby Overloaded Recurring CannotDetach CannotWrite Failing ]
     WriterHistory { former lost incomplete restored_at }
     WriterRetry { action at attempts problem }
     WriterState [ Writable Demoted AwaitsPlan Unverified ]

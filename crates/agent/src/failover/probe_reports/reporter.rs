@@ -22,7 +22,9 @@ use holdfast_failover::observation::{Extent, Observation, Report, Target};
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::vote_signature::VoteSignature;
 use holdfast_probe::Digest;
-use holdfast_types::logic_version::{ABSTENTION_REASONS, FAILURE_RATIO, SIGNED_VOTES};
+use holdfast_types::logic_version::{
+    ABSTENTION_REASONS, FAILURE_RATIO, SIGNED_VOTES, WRITER_DIAGNOSIS,
+};
 use holdfast_types::{AgentId, BootId, ServiceId, SharedMap};
 use holdfast_wire::agent::{Bulletin, BulletinReply};
 use holdfast_wire::peer::{MessageKind, WireError};
@@ -339,6 +341,11 @@ impl Reporter {
         let version = self.group.view().borrow().answers.logic_version;
         if version < FAILURE_RATIO {
             observations.iter_mut().for_each(|observation| observation.failure_percent = 0);
+        }
+        if version < WRITER_DIAGNOSIS {
+            for failure in observations.iter_mut().filter_map(|it| it.failure.as_mut()) {
+                failure.kind = failure.kind.undiagnosed();
+            }
         }
         if version < ABSTENTION_REASONS {
             observations.iter_mut().for_each(|observation| observation.abstention = None);

@@ -70,6 +70,7 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         ("behind", format!("{name} has not rejoined, so it cannot take over{why}"))
     });
     outage
+        .chain(writer.describe_diagnosis().map(|text| ("diagnosis", text)))
         .chain(open)
         .chain(behind)
         .map(|(state, text)| Reason::new("writer", state, text))

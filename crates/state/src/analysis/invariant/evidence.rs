@@ -3,7 +3,8 @@
 //! Source: the safety page, "from sample to verdict". The check has two halves. A verdict of up or
 //! down must follow from its recorded opinions, counted without the code of `quorum`. An automatic
 //! move must follow such a verdict: a departure from something down or ejected, a return to something
-//! up, and never a move to something down.
+//! up, and never a move to something down. A database that is only overloaded can still become the
+//! writer, and a writer that its diagnosis keeps can return.
 //!
 //! Opinions are not counted again if their rule may have changed since. That happens by a
 //! declaration, an agent that came or went, or a newer logic version. A heartbeat check has no
@@ -15,6 +16,7 @@ use alloc::format;
 use holdfast_failover::decision::{Basis, Cause, Selection};
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::quorum::{self, Verdict};
+use holdfast_failover::sample::FailureKind;
 use holdfast_failover::status::Agent;
 use holdfast_types::id::{CheckName, EndpointName, RegionName, ServiceId};
 use holdfast_types::logic_version::QUORUM_OF_OPINIONS;
@@ -110,7 +112,7 @@ impl Evidence {
                     self.verdicts.remove(&(service.clone(), endpoint.clone()));
                 }
                 Event::SelectionChanged { from, to, cause, .. } => {
-                    self.check_move(service, *cause, from, to)?;
+                    self.check_move(view, service, *cause, from, to)?;
                 }
                 _ => {}
             }
@@ -143,6 +145,7 @@ impl Evidence {
 
     fn check_move(
         &self,
+        view: &View,
         service: &ServiceId,
         cause: Cause,
         from: &Selection,
@@ -162,12 +165,13 @@ impl Evidence {
             .served
             .iter()
             .any(|one| self.ejected.contains(&(service.clone(), one.endpoint.clone())));
+        let is_fit = to.served.iter().any(|one| is_fit_writer(view, service, &one.endpoint));
         match cause {
             Cause::Failed if !any(from, Verdict::Down) && !leaves_ejected && !completes_ipv6 => {
                 return fail(format!("although nothing it served is down: {:?}", from.served));
             }
             // What an operator forces up is up by order: the order is the evidence.
-            Cause::Recovered if to.basis != Basis::Ordered && !any(to, Verdict::Up) => {
+            Cause::Recovered if to.basis != Basis::Ordered && !any(to, Verdict::Up) && !is_fit => {
                 return fail(format!("although nothing it serves is up: {:?}", to.served));
             }
             Cause::Failed | Cause::Recovered => {}
@@ -184,11 +188,29 @@ impl Evidence {
                 && last_resort.is_none_or(|it| !it.endpoints.contains(&served.endpoint))
                 && self.verdict(service, &served.endpoint) == Some(Verdict::Down)
         });
-        match onto_dead {
+        match onto_dead.filter(|_| !is_fit) {
             Some(dead) => fail(format!("onto {}, which is down", dead.endpoint)),
             None => Ok(()),
         }
     }
+}
+
+/// Returns `true` if an endpoint of an exclusive service may be its writer although it is down.
+fn is_fit_writer(view: &View, service: &ServiceId, name: &EndpointName) -> bool {
+    let Some(status) = view.services.get(service) else { return false };
+    let Some(writer) = &status.writer else { return false };
+    let endpoint = status.endpoints.iter().filter(|one| one.endpoint == *name);
+    let checks = endpoint.flat_map(|one| &one.checks);
+    let mut failed =
+        checks.filter(|it| it.verdict == Verdict::Down && status.spec.is_required(&it.check));
+    let lacks_heartbeat = failed.clone().any(|check| check.opinions.iter().next().is_none());
+    let is_overloaded = failed.any(|check| {
+        let failures = || check.opinions.iter().filter_map(|opinion| opinion.failure);
+        2 * failures().filter(|it| it.kind == FailureKind::Overloaded).count()
+            >= failures().count().max(1)
+    });
+    writer.endpoint.endpoint == *name && writer.is_kept()
+        || status.spec.switchover().is_some() && is_overloaded && !lacks_heartbeat
 }
 
 /// Observers of one region, with their opinions.

@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::time::Duration;
 
+use holdfast_failover::diagnosis::TEST_PERIOD;
 use holdfast_failover::writer::{
     SwitchoverPhase, WriterAction as Action, WriterCall, WriterRetry, WriterState,
 };
@@ -22,7 +23,7 @@ const FIRST_PAUSE: Duration = Duration::from_millis(500);
 fn longest_pause(action: Action) -> Duration {
     Duration::from_secs(match action {
         Action::Lag => 2,
-        Action::Demote | Action::Promote | Action::Verify => 10,
+        Action::Demote | Action::Promote | Action::Verify | Action::TestCommit => 10,
         Action::Detach | Action::Rejoin => 30,
     })
 }
@@ -37,9 +38,14 @@ impl Pass<'_, '_> {
     pub(super) fn call(&mut self, action: Action, other: &EndpointName) {
         let last = self.retry_of(action, other).as_ref().filter(|retry| retry.action == action);
         let next_at = last.map(|retry| retry.at);
-        if self.writer.call.is_some() || next_at.is_some_and(|at| self.waits_until(at)) {
+        // A test commit gives way to the actions that clients wait for.
+        let is_urgent = !matches!(action, Action::TestCommit | Action::Rejoin);
+        let gives_way = |open| open == Action::TestCommit && is_urgent;
+        let is_busy = self.writer.call.as_ref().is_some_and(|call| !gives_way(call.action));
+        if is_busy || next_at.is_some_and(|at| self.waits_until(at)) {
             return;
         }
+        self.cancel_if(gives_way);
         let id = match self.open(action, other) {
             Ok(id) => id,
             Err(problem) => return self.fail(action, other, problem),
@@ -79,7 +85,15 @@ impl Pass<'_, '_> {
         } else {
             (other, writer)
         };
-        let call = NewCall { service: Some(spec.id.clone()), from, to, attempts: Some(1), ..call };
+        let timeout = (action == Action::TestCommit).then_some(TEST_PERIOD);
+        let call = NewCall {
+            service: Some(spec.id.clone()),
+            from,
+            to,
+            timeout,
+            attempts: Some(1),
+            ..call
+        };
         self.state.open_call(self.work, call)
     }
 
@@ -105,16 +119,37 @@ impl Pass<'_, '_> {
         let Some(ended) = self.work.calls.extract_if(.., |it| it.id == call.id).next() else {
             return;
         };
+        let has_hung = ended.attempts > 0 && ended.result.status == CallStatus::TimedOut;
+        if call.action == Action::TestCommit && has_hung {
+            return self.record_test_commit(CallStatus::TimedOut);
+        }
         let Some(problem) = self.problem_of(&call, &ended) else {
             return self.succeed(call.action, &call.other);
         };
         if had_no_effect(&ended) {
-            self.writer.revertible = call.revertible;
-            for name in call.marked {
-                self.writer.standbys.entry(name).and_modify(|standby| standby.behind = false);
-            }
+            self.unmark(&call);
         }
         self.fail(call.action, &call.other, problem);
+    }
+
+    /// Undoes the precautions for a call that has changed nothing.
+    fn unmark(&mut self, call: &WriterCall) {
+        self.writer.revertible = call.revertible;
+        for name in &call.marked {
+            self.writer.standbys.entry(name.clone()).and_modify(|standby| standby.behind = false);
+        }
+    }
+
+    /// Takes back a `detach` that nobody has claimed, as when the writer's guard has died with it.
+    pub(super) fn recall_detach(&mut self) {
+        let open = &self.state.data.calls.open;
+        let unclaimed = self.writer.call.take_if(|call| {
+            call.action == Action::Detach && open.get(&call.id).is_some_and(|it| it.claims == 0)
+        });
+        if let Some(call) = unclaimed {
+            self.state.cancel_call(self.work, call.id);
+            self.unmark(&call);
+        }
     }
 
     fn problem_of(&self, call: &WriterCall, ended: &EndedCall) -> Option<String> {
@@ -152,10 +187,8 @@ impl Pass<'_, '_> {
                     (WriterState::Unverified, Some(other.clone()));
             }
             Action::Promote | Action::Verify => self.writer.state = WriterState::Writable,
-            Action::Detach => {
-                self.writer.standbys.entry(other.clone()).or_default().detached = true;
-                self.postpone(action, other, String::new());
-            }
+            Action::Detach => self.record_detach(other, None),
+            Action::TestCommit => self.record_test_commit(CallStatus::Succeeded),
             Action::Rejoin => {
                 let standby = self.writer.standbys.entry(other.clone()).or_default();
                 (standby.behind, standby.detached, standby.retry) = (false, false, None);
@@ -175,13 +208,15 @@ impl Pass<'_, '_> {
                 self.writer.state = WriterState::Demoted;
                 self.postpone(Action::Promote, other, problem);
             }
-            Action::Promote | Action::Verify | Action::Detach | Action::Rejoin => {
+            Action::Detach => self.record_detach(other, Some(problem)),
+            Action::TestCommit => self.record_test_commit(CallStatus::Failed),
+            Action::Promote | Action::Verify | Action::Rejoin => {
                 self.postpone(action, other, problem)
             }
         }
     }
 
-    fn postpone(&mut self, action: Action, other: &EndpointName, problem: String) {
+    pub(super) fn postpone(&mut self, action: Action, other: &EndpointName, problem: String) {
         let last = self.retry_of(action, other).take().filter(|retry| retry.action == action);
         let before = last.map_or(0, |retry| retry.attempts);
         let at = self.at
@@ -193,7 +228,9 @@ impl Pass<'_, '_> {
 
     fn retry_of(&mut self, action: Action, other: &EndpointName) -> &mut Option<WriterRetry> {
         match action {
-            Action::Demote | Action::Promote | Action::Verify => &mut self.writer.retry,
+            Action::Demote | Action::Promote | Action::Verify | Action::TestCommit => {
+                &mut self.writer.retry
+            }
             Action::Lag | Action::Detach | Action::Rejoin => {
                 &mut self.writer.standbys.entry(other.clone()).or_default().retry
             }

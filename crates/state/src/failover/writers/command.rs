@@ -147,8 +147,13 @@ impl State {
             );
         }
         let moves = !writer.unknown && endpoint.name != writer.endpoint.endpoint;
-        if moves && self.fresh_verdict(service, &endpoint.name) == Verdict::Down {
-            return refused(format!("{} is down", endpoint.name), format!("holdfast explain {id}"));
+        if moves
+            && self.fresh_verdict(service, &endpoint.name) == Verdict::Down
+            && !self.is_busy_standby(service, &endpoint.name)
+        {
+            let problem = format!("{} is down", endpoint.name);
+            let problem = self.with_missing_heartbeat(problem, service, &endpoint.name);
+            return refused(problem, format!("holdfast explain {id}"));
         }
         if !force {
             self.check_unforced(service, writer, &endpoint.name)?;
@@ -181,8 +186,9 @@ impl State {
                 format!("holdfast explain {id}"),
             );
         }
-        if self.fresh_verdict(service, to) != Verdict::Up {
-            return refused(format!("{to} is not up"), format!("holdfast explain {id}"));
+        if self.fresh_verdict(service, to) != Verdict::Up && !self.is_busy_standby(service, to) {
+            let problem = self.with_missing_heartbeat(format!("{to} is not up"), service, to);
+            return refused(problem, format!("holdfast explain {id}"));
         }
         Ok(())
     }

@@ -161,6 +161,8 @@ impl State {
             switchover: None,
             outage: None,
             retry: None,
+            diagnosis: None,
+            last_failover: None,
             ..writer
         };
         let record = FormerWriter { service: id.clone(), at: self.data.at, writer };

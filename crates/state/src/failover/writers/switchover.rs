@@ -129,6 +129,11 @@ impl Pass<'_, '_> {
     /// Checks the preconditions that the state knows, and then asks the hook for the lag.
     fn check(&mut self, to: &EndpointName) {
         let is_urgent = self.is_writer_down();
+        let is_silent = self.writer.diagnosis.is_some_and(|it| !it.symptom.names_cause());
+        let is_marked = self.writer.call.iter().any(|call| call.marked.contains(to));
+        if is_urgent && is_silent && is_marked && self.is(to, Verdict::Up) {
+            self.recall_detach();
+        }
         let standby = self.writer.standbys.get(to).cloned().unwrap_or_default();
         if !self.is(to, Verdict::Up) {
             return self.refuse(format!("{to} is not up"));
@@ -170,6 +175,7 @@ impl Pass<'_, '_> {
                 .chain(self.evacuating_runs())
                 .any(|run| run.is_open() && run.ungraceful);
             self.writer.refusal.clear();
+            self.record_failover();
             self.enter(if is_ungraceful || self.is_unconfirmed() || self.is_writer_down() {
                 Phase::Fence
             } else {
@@ -232,6 +238,9 @@ impl Pass<'_, '_> {
     }
 
     fn take_grant(&mut self, holder: &Served) {
+        if holder.endpoint != self.writer.endpoint.endpoint {
+            self.close_diagnosis();
+        }
         let before = core::mem::replace(&mut self.writer.endpoint, holder.clone()).endpoint;
         let was_stopped = core::mem::take(&mut self.writer.stopped) || self.is_guarded();
         let was_unconfirmed = self.is_unconfirmed();

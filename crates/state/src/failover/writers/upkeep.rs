@@ -1,15 +1,14 @@
-//! The second half of a switchover: makes the holder of the lease writable, and keeps its standbys.
+//! The second half of a switchover: makes the holder of the lease writable.
 
 use alloc::format;
 use alloc::string::String;
-use alloc::vec::Vec;
 use core::time::Duration;
 
+use holdfast_failover::diagnosis::WriterFault;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::writer::{SwitchoverPhase, WriteOutage, WriterAction, WriterState};
 use holdfast_failover::writer_lease::AuthorizationStep;
-use holdfast_types::id::{EndpointName, ServiceId};
-use holdfast_types::spec::Mode;
+use holdfast_types::id::ServiceId;
 
 use super::{Pass, Promoter};
 use crate::State;
@@ -24,6 +23,12 @@ impl State {
     /// Takes the next step for the holder of the lease, and records whether it accepts writes.
     pub(crate) fn keep_writer(&mut self, work: &mut ApplyContext<'_>, id: &ServiceId) {
         self.with_writer(work, id, |pass| {
+            // A hook's result in this entry may have changed what the selection relied on.
+            let was_kept = pass.writer.is_kept();
+            pass.diagnose();
+            if pass.writer.is_kept() != was_kept {
+                pass.due = Some(pass.at);
+            }
             let has_lease =
                 pass.state.data.authorizations.get(id).is_some_and(|it| it.active().is_some());
             pass.writer.needs_promotion |= !matches!(pass.promoter, Promoter::None);
@@ -54,14 +59,19 @@ impl Pass<'_, '_> {
             | (WriterState::Unverified, Promoter::Plan { .. }) => {
                 self.finish();
                 self.keep_standbys();
+                self.test_commit();
             }
             (WriterState::AwaitsPlan, Promoter::Plan { .. }) => {}
             (WriterState::Unverified | WriterState::AwaitsPlan, Promoter::Hook(_)) => {
                 // The writer's commits may hang for a dead standby, which no verification passes.
-                if writer.retry.is_some() {
+                let is_waiting =
+                    self.fresh_diagnosis().is_some_and(|it| it.fault == WriterFault::AwaitsStandby);
+                if is_waiting || writer.retry.is_some() {
                     self.keep_standbys();
                 }
-                self.call(WriterAction::Verify, &from);
+                if !is_waiting {
+                    self.call(WriterAction::Verify, &from);
+                }
             }
             (WriterState::Demoted, Promoter::Plan { .. }) if self.is_left_to_run() => {}
             // A promotion would mark the standbys that can still replace a dead writer.
@@ -97,40 +107,6 @@ impl Pass<'_, '_> {
             run.is_open()
                 || run.state == RunState::Succeeded && is_recent && self.writer.previous.is_none()
         })
-    }
-
-    /// Detaches the standbys that are down, and lets those rejoin that are up and behind.
-    fn keep_standbys(&mut self) {
-        if self.service.spec.failover.mode == Mode::Observe {
-            return;
-        }
-        let is_writer_down = self.is_writer_down();
-        let names: Vec<EndpointName> = self.writer.standbys.keys().cloned().collect();
-        let mut rejoining = Vec::new();
-        for name in names {
-            let (is_up, is_down) = (self.is(&name, Verdict::Up), self.is(&name, Verdict::Down));
-            let Some(standby) = self.writer.standbys.get_mut(&name) else { continue };
-            // A standby that runs may become synchronous by itself.
-            standby.detached &= !is_up;
-            if is_down && (!standby.detached || is_writer_down) {
-                // A standby may be down because its own rejoin restarts it.
-                let is_own = self.writer.call.iter().any(|call| call.other == name);
-                let is_due = standby.retry.iter().all(|retry| retry.action != WriterAction::Detach);
-                self.cancel_if(|action| {
-                    action == WriterAction::Rejoin && is_due && (is_writer_down || !is_own)
-                });
-                self.call(WriterAction::Detach, &name);
-            } else if is_up && standby.behind && self.writer.state == WriterState::Writable {
-                rejoining.push((standby.retry.as_ref().map(|retry| retry.at), name));
-            }
-        }
-        rejoining.sort();
-        let paused_until = self.state.paused_until(self.id());
-        for (_, name) in rejoining {
-            if !paused_until.is_some_and(|until| self.waits_until(until)) {
-                self.call(WriterAction::Rejoin, &name);
-            }
-        }
     }
 
     /// Says that commits may wait for a dead standby, if the hook fails to detach one.
@@ -208,7 +184,16 @@ impl Pass<'_, '_> {
     }
 
     pub(super) fn note_outage(&mut self) {
-        self.record_outage(self.outage_cause());
+        let cause = self.outage_cause().map(|(cause, has_failed)| {
+            let next = self.writer.selected();
+            match self.writer.unknown {
+                true => (cause, has_failed),
+                false => {
+                    (self.state.with_missing_heartbeat(cause, &self.service, next), has_failed)
+                }
+            }
+        });
+        self.record_outage(cause);
     }
 
     /// Updates the outage, and records its beginning and end for reports.

@@ -1,6 +1,7 @@
 //! Runs of plans, in a group that is restored from its snapshot after every entry.
 
 mod boundaries;
+mod diagnoses;
 mod failover_events;
 mod freezes;
 mod late_services;
@@ -22,6 +23,7 @@ use alloc::string::ToString;
 use core::net::{IpAddr, Ipv4Addr};
 
 use holdfast_failover::observation::{Extent, Observation, ObserverState, Report, Target};
+use holdfast_failover::sample::{Failure, FailureKind};
 use holdfast_ops::alert::Span;
 use holdfast_ops::resource::{HookNumber, Resource, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_types::id::{AgentId, BootId, GroupId, ServiceId};
@@ -163,6 +165,18 @@ impl Site {
     }
 
     fn see_as(&mut self, agent: AgentId, prefix: &str, endpoints: &[&str], state: ObserverState) {
+        self.observe(agent, prefix, endpoints, state, None);
+    }
+
+    fn observe(
+        &mut self,
+        agent: AgentId,
+        prefix: &str,
+        endpoints: &[&str],
+        state: ObserverState,
+        failure: Option<FailureKind>,
+    ) {
+        let phase = holdfast_failover::sample::Phase::Assert;
         let mut observations = Vec::new();
         for (id, service) in self.state.data.services.iter() {
             for name in endpoints.iter().filter(|_| id.name().starts_with(prefix)) {
@@ -171,7 +185,7 @@ impl Site {
                     fingerprint: service.endpoints[&endpoint].checks[&check].fingerprint,
                     target: Target { service: id.clone(), endpoint, check },
                     state,
-                    failure: None,
+                    failure: failure.map(|kind| Failure::new(phase, kind, "")),
                     latency: Duration::ZERO,
                     since: self.now,
                     abstention: None,

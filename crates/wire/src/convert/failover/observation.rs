@@ -34,6 +34,9 @@ enumeration!(
         Content,
         Slow,
         Silent,
+        AwaitsStandby,
+        Overloaded,
+        Unwritable,
     }
 );
 

@@ -80,6 +80,9 @@ pub(in crate::tests) fn failure() -> impl Strategy<Value = Failure> {
         FailureKind::Content,
         FailureKind::Slow,
         FailureKind::Silent,
+        FailureKind::AwaitsStandby,
+        FailureKind::Overloaded,
+        FailureKind::Unwritable,
     ];
     (select(phases), select(kinds), text()).prop_map(|(phase, kind, detail)| Failure {
         phase,

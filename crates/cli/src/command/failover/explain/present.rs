@@ -21,12 +21,13 @@ const ATTEMPTS: usize = 3;
 /// The rules and outcomes of reasons that belong in the summary, the most important first.
 ///
 /// An empty outcome matches any.
-const NOTED: [(&str, &str); 29] = [
+const NOTED: [(&str, &str); 30] = [
     ("offline_order", ""),
     ("authorization", "none"),
     ("authorization", "withdrawn"),
     ("authorization", "half_moved"),
     ("lease", "waits"),
+    ("writer", "diagnosis"),
     ("writer", "blocked"),
     ("writer", "switchover"),
     ("writer", "behind"),

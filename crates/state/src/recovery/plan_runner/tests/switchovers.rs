@@ -19,7 +19,7 @@ pub(super) fn exclusive(has_hook: bool) -> Service {
     service
 }
 
-fn running(change: impl FnOnce(&mut Service)) -> Site {
+pub(super) fn running(change: impl FnOnce(&mut Service)) -> Site {
     let mut service = exclusive(true);
     change(&mut service);
     let mut site = Site::with([service].into());
@@ -81,7 +81,7 @@ impl Site {
 
     /// Lets the lease move, and the hook promote and verify its holder.
     #[track_caller]
-    fn takes_over(&mut self, pool: &str) {
+    pub(super) fn takes_over(&mut self, pool: &str) {
         assert!(self.calls().is_empty(), "nothing is promoted before the old writer has stopped");
         self.end_lease();
         for action in ["promote", "verify"] {
