@@ -246,7 +246,10 @@ impl World {
             _ if is_lost || takes > timeout => (failure(FailureKind::Timeout), timeout),
             Meets::Silence => (failure(FailureKind::Timeout), timeout),
             Meets::Refusal => (failure(FailureKind::Refused), takes),
-            Meets::Answer => (Finding::Pass, takes),
+            Meets::Answer => {
+                let reported = self.database.as_ref().and_then(|it| it.reported_failure(site));
+                (reported.map_or(Finding::Pass, failure), takes)
+            }
         }
     }
 

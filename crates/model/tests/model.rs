@@ -205,7 +205,8 @@ fn each_setup_of_a_database_survives_its_operator() {
     for (seed, report) in (1..).zip(&reports) {
         assert_eq!(report.failure, None, "seed {seed}");
     }
-    for count in ["writer changes", "hook faults", "hook demote", "hook rejoin"] {
+    for count in ["writer changes", "hook faults", "hook demote", "hook rejoin", "server repaired"]
+    {
         assert!(reports.iter().any(|report| report.database.0.contains_key(count)), "{count}");
     }
     assert_eq!(run(&Swarm::database(1, 20), false), reports[0]);

@@ -91,9 +91,11 @@ impl Run<'_> {
             self.check_answers()?;
             let mut database = self.database.borrow_mut();
             database.advance(self.begun.elapsed())?;
-            for (address, condition) in database.conditions() {
+            for (place, (address, condition)) in database.conditions().enumerate() {
                 let trouble = match condition {
-                    ServerCondition::Running => None,
+                    ServerCondition::Running => {
+                        database.reported_failure(place).map(Trouble::Reports)
+                    }
                     ServerCondition::Crashed => Some(Trouble::Refuses),
                     ServerCondition::Isolated => Some(Trouble::Hangs),
                 };

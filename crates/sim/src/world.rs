@@ -29,6 +29,8 @@ pub(crate) enum Trouble {
     Refuses,
     /// It accepts nothing and says nothing.
     Hangs,
+    /// It answers, and names its problem.
+    Reports(FailureKind),
 }
 
 /// The world; clones are the same.
@@ -167,6 +169,10 @@ impl Prober for SimProber {
                 Some(Trouble::Refuses) => {
                     tokio::time::sleep(latency / 2).await;
                     failed(FailureKind::Refused, latency)
+                }
+                Some(Trouble::Reports(kind)) => {
+                    tokio::time::sleep(latency / 2).await;
+                    failed(kind, latency)
                 }
                 Some(Trouble::Hangs) => {
                     tokio::time::sleep(spec.timeout.saturating_sub(latency / 2)).await;

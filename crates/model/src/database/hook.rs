@@ -186,8 +186,12 @@ impl Database {
                 server.synchronous.retain(|_| self.setup.has_plans);
             }
             "detach" => self.servers[to].synchronous.retain(|standby| *standby != from),
-            "rejoin" if self.accepts_writes(to) => self.rejoin(from, to),
+            "lag" if !self.can_store(to) => return CallStatus::Failed,
+            "rejoin" if self.accepts_writes(to) && self.can_replicate(to, from) => {
+                self.rejoin(from, to)
+            }
             "verify" if self.can_commit(to) => {}
+            "verify" if self.accepts_writes(to) => return CallStatus::TimedOut,
             "promote" | "rejoin" | "verify" => return CallStatus::Failed,
             _ => {}
         }

@@ -5,6 +5,7 @@
 //! commits, so they do not depend on what the group believes about its writer.
 
 mod hook;
+mod impairments;
 mod manifests;
 mod operator;
 mod servers;
@@ -155,6 +156,7 @@ impl Database {
     pub fn advance(&mut self, now: Duration) -> Result<(), String> {
         self.now = now;
         self.change_conditions();
+        self.change_impairments();
         self.run_hooks()?;
         self.commit()
     }

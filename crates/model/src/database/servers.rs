@@ -10,6 +10,7 @@ use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::spec::{Address, Service};
 use rand::Rng as _;
 
+use super::impairments::Impairment;
 use super::{Database, QuorumRead};
 use crate::ModelSabotage;
 
@@ -29,6 +30,8 @@ pub(super) struct Server {
     pub(super) address: Address,
     pub(super) condition: ServerCondition,
     changes_at: Duration,
+    /// Its impairment, and when that ends.
+    pub(super) impairment: Option<(Impairment, Duration)>,
     is_reached: bool,
     pub(super) is_primary: bool,
     /// The server from which it replicates.
@@ -53,6 +56,7 @@ impl Server {
             address: endpoint.address.clone(),
             condition: ServerCondition::Running,
             changes_at: Duration::ZERO,
+            impairment: None,
             is_reached: true,
             is_primary: place == 0,
             upstream: (place > 0).then_some(0),
@@ -157,9 +161,14 @@ impl Database {
     pub(super) fn can_commit(&self, place: usize) -> bool {
         let runs = |place: usize| self.servers[place].condition == ServerCondition::Running;
         let confirms = |standby: &usize| {
-            runs(place) && runs(*standby) && self.servers[*standby].upstream == Some(place)
+            runs(place)
+                && runs(*standby)
+                && self.servers[*standby].upstream == Some(place)
+                && self.can_replicate(place, *standby)
         };
-        self.accepts_writes(place) && self.servers[place].synchronous.iter().all(confirms)
+        self.accepts_writes(place)
+            && self.can_store(place)
+            && self.servers[place].synchronous.iter().all(confirms)
     }
 
     /// Returns `true` if a server is a writer for L6. Plans do not manage standbys, so there a
