@@ -3,7 +3,7 @@
 //! Targets with the same identity get the same schedule. Those that are then due together share a
 //! round, and each records its samples in its own sampler.
 
-use holdfast_types::spec::{Check, CheckKind, Endpoint};
+use holdfast_types::spec::{Check, CheckKind, DatabaseEngine, Endpoint};
 use holdfast_types::stored::{self, Encoded, LOGIC_VERSION};
 use sha2::{Digest as _, Sha256};
 
@@ -40,6 +40,12 @@ impl ProbeIdentity {
         let sends_service_name = match kind {
             // Any other method may change something, so each service sends its own request.
             CheckKind::Http(http) if !matches!(&*http.method, "GET" | "HEAD" | "OPTIONS") => {
+                return None;
+            }
+            // Lag is measured against the primary of the same service.
+            CheckKind::Database(database)
+                if database.max_lag.is_some() && database.engine != DatabaseEngine::Redis =>
+            {
                 return None;
             }
             CheckKind::Http(http) => http.tls.is_some() || http.follow_redirects > 0,

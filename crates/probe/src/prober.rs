@@ -31,6 +31,7 @@ use crate::expect::Patterns;
 use crate::identity::ProbeIdentity;
 use crate::kind;
 use crate::kind::command::{AllowedCommands, ProbeCommands};
+use crate::kind::database::Progress;
 use crate::kind::domain::Documents;
 use crate::kind::http::Tokens;
 use crate::kind::transaction::Cleanups;
@@ -123,6 +124,7 @@ pub struct NetProber {
     pub(crate) tokens: Arc<Tokens>,
     pub(crate) rdap: Arc<Documents>,
     pub(crate) cleanups: Arc<Cleanups>,
+    pub(crate) progress: Arc<Progress>,
     reconnects: Arc<Reconnects>,
     baselines: Arc<Baselines>,
     pace: Arc<Pace>,
@@ -157,6 +159,7 @@ impl NetProber {
             tokens: Arc::default(),
             rdap: Arc::default(),
             cleanups: Arc::default(),
+            progress: Arc::default(),
             reconnects: Arc::default(),
             baselines: Arc::default(),
             pace: Arc::default(),

@@ -5,6 +5,7 @@
 
 mod mysql;
 mod postgres;
+mod progress;
 mod redis;
 
 use std::time::Duration;
@@ -13,10 +14,14 @@ use holdfast_failover::sample::{AbstentionKind, EndpointRole, FailureKind, Phase
 use holdfast_types::spec::{DatabaseCheck, DatabaseEngine, Endpoint, TlsOptions};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
+use tokio::time::Instant;
 
+use self::progress::Position;
+pub(crate) use self::progress::Progress;
 use crate::connect::broken;
 use crate::exchange::Stream;
-use crate::prober::ProbeContext;
+use crate::prober::{ProbeContext, ProbeSpec};
+use crate::tls::alerts::rejects_client_certificate;
 use crate::trace::{Step, Stop, abstained, failed};
 
 /// Most bytes that one probe accepts from a server.
@@ -32,6 +37,13 @@ enum Replication {
     Broken,
 }
 
+/// What a healthy server reports.
+struct Report {
+    replication: Replication,
+    /// Its position in each replication log that can be compared between servers.
+    positions: Vec<Position>,
+}
+
 pub(crate) async fn probe(
     course: &mut ProbeContext<'_>,
     endpoint: &Endpoint,
@@ -39,10 +51,21 @@ pub(crate) async fn probe(
 ) -> Step {
     let tcp = course.connect(&endpoint.address, check.port.unwrap_or(endpoint.port)).await?;
     course.trace.enter(Phase::FirstByte);
-    let replication = match check.engine {
-        DatabaseEngine::Postgres => postgres::probe(course, tcp, check).await?,
-        DatabaseEngine::Mysql => mysql::probe(course, tcp, check).await?,
-        DatabaseEngine::Redis => redis::probe(course, tcp, check).await?,
+    let asked = Instant::now();
+    let report = match check.engine {
+        DatabaseEngine::Postgres => postgres::probe(course, tcp, check).await,
+        DatabaseEngine::Mysql => mysql::probe(course, tcp, check).await,
+        DatabaseEngine::Redis => redis::probe(course, tcp, check).await,
+    };
+    let report = report.map_err(|stop| match stop {
+        Stop::Fail(failure) if rejects_client_certificate(&failure) => {
+            misconfigured(failure.detail)
+        }
+        other => other,
+    })?;
+    let replication = match check.max_lag {
+        Some(max_lag) => compare(&course.net.progress, course.spec, report, asked, max_lag).await,
+        None => report.replication,
     };
     let role = match replication {
         Replication::Primary => EndpointRole::Primary,
@@ -61,6 +84,25 @@ pub(crate) async fn probe(
     };
     course.trace.role = Some(role);
     Ok(())
+}
+
+/// Records a primary's positions, or raises a standby's lag to the time by which it trails them.
+async fn compare(
+    progress: &Progress,
+    spec: &ProbeSpec,
+    report: Report,
+    asked: Instant,
+    max_lag: Duration,
+) -> Replication {
+    let mut replication = report.replication;
+    for position in report.positions {
+        match &mut replication {
+            Replication::Primary => progress.record(spec, position, max_lag).await,
+            Replication::Behind(lag) => *lag = progress.lag(spec, position, asked).await.max(*lag),
+            Replication::Broken => {}
+        }
+    }
+    replication
 }
 
 /// A connection that yields at most [`READ_LIMIT`] bytes.
@@ -91,9 +133,16 @@ impl Connection {
         Ok(bytes)
     }
 
+    /// Sends a request. If the server has closed the connection, the next read reports that, with its reason.
     async fn send(&mut self, bytes: &[u8]) -> Step {
-        self.stream.write_all(bytes).await.map_err(|error| broken(Phase::Send, &error))?;
-        self.stream.flush().await.map_err(|error| broken(Phase::Send, &error))
+        let sent = async {
+            self.stream.write_all(bytes).await?;
+            self.stream.flush().await
+        };
+        match sent.await.map_err(|error| broken(Phase::Send, &error)) {
+            Err(Stop::Fail(failure)) if failure.kind == FailureKind::Reset => Ok(()),
+            other => other,
+        }
     }
 
     /// Sends the protocol's last message and closes. Errors no longer change the result.
@@ -128,6 +177,18 @@ fn lacks_tls() -> Stop {
 
 fn unhealthy(detail: impl Into<String>) -> Stop {
     failed(Phase::Assert, FailureKind::Status, detail)
+}
+
+fn unwritable(detail: impl Into<String>) -> Stop {
+    failed(Phase::Assert, FailureKind::Unwritable, detail)
+}
+
+fn awaits_standby(detail: impl Into<String>) -> Stop {
+    failed(Phase::Assert, FailureKind::AwaitsStandby, detail)
+}
+
+fn overloaded(detail: impl Into<String>) -> Stop {
+    failed(Phase::Assert, FailureKind::Overloaded, detail)
 }
 
 fn misconfigured(detail: impl Into<String>) -> Stop {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use holdfast_failover::sample::{FailureKind, Phase};
+use holdfast_failover::sample::{Failure, FailureKind, Phase};
 use rustls::client::ResolvesClientCert;
 use rustls::sign::CertifiedKey;
 use rustls::{AlertDescription as Alert, SignatureScheme};
@@ -86,6 +86,11 @@ impl ResolvesClientCert for Shown {
 pub(crate) fn refuses_client(error: &std::io::Error) -> Option<Stop> {
     let rustls::Error::AlertReceived(alert) = error_of_tls(error)? else { return None };
     Some(failed(Phase::Tls, FailureKind::Certificate, advice(*alert)?))
+}
+
+/// Returns `true` if the failure concerns the check's certificate, and not the server's.
+pub(crate) fn rejects_client_certificate(failure: &Failure) -> bool {
+    failure.kind == FailureKind::Certificate && [MISSING, REFUSED].contains(&&*failure.detail)
 }
 
 /// The advice on an alert about a certificate, which can only be this client's.

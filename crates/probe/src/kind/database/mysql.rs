@@ -1,7 +1,9 @@
-//! MySQL and MariaDB: a login and two text queries, in version 4.1 of the client/server protocol.
+//! MySQL and MariaDB: a login and up to three text queries, in version 4.1 of the client/server protocol.
 //!
 //! Servers block a host that abandons handshakes, but not one whose logins they deny. So a login that cannot succeed is
 //! still completed, without the password.
+
+mod variables;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,9 +15,10 @@ use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use self::variables::{SETTINGS, STATUS, Variables};
 use super::{
-    Connection, READ_LIMIT, Replication, lacks_tls, malformed, misconfigured, printable, take,
-    unhealthy,
+    Connection, READ_LIMIT, Replication, Report, awaits_standby, lacks_tls, malformed,
+    misconfigured, overloaded, printable, take, unhealthy, unwritable,
 };
 use crate::connect::broken;
 use crate::prober::ProbeContext;
@@ -41,7 +44,7 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Replication> {
+) -> Step<Report> {
     let greeting = Greeting::read(&mut tcp).await?;
     let tls = check.tls.as_ref().filter(|_| greeting.offers_tls);
     if tls.is_some() {
@@ -57,10 +60,20 @@ pub(super) async fn probe(
         Err(lacks_tls())
     } else {
         session.log_in(check, &greeting.nonce).await?;
-        session.replication().await
+        session.state().await
     };
     session.connection.close(&packet(0, &[COM_QUIT])).await;
-    found
+    let (channels, variables) = found?;
+    let replication = judge(&channels, &variables)?;
+    if replication == Replication::Primary
+        && let Some(commits) = variables.semi_sync_progress()?
+        && course.net.progress.has_stalled(course.spec, commits).await
+    {
+        return Err(awaits_standby(
+            "commits hang: a semi-synchronous replica does not acknowledge them",
+        ));
+    }
+    Ok(Report { replication, positions: variables.positions() })
 }
 
 struct Greeting {
@@ -179,20 +192,35 @@ impl Session {
         }
     }
 
-    async fn replication(&mut self) -> Step<Replication> {
+    /// Returns the replication channels and the variables.
+    async fn state(&mut self) -> Step<(Vec<Row>, Variables)> {
         // A primary is asked too, so that a missing privilege shows before a failover.
         let channels = match self.query("SHOW REPLICA STATUS").await? {
             Some(rows) => rows,
             None => self.query("SHOW SLAVE STATUS").await?.ok_or_else(malformed)?,
         };
-        let rows = self.query("SELECT @@global.read_only AS ro").await?.unwrap_or_default();
-        let read_only = rows.first().and_then(|row| row.get("ro")).ok_or_else(malformed)?;
-        if matches!(read_only.as_str(), "0" | "OFF") {
-            return Ok(Replication::Primary);
+        let mut variables = Variables::default();
+        variables.extend(self.query(SETTINGS).await?.ok_or_else(malformed)?);
+        if variables.needs_status() {
+            variables.extend(self.query(STATUS).await?.ok_or_else(malformed)?);
         }
-        let lags: Option<Vec<Duration>> = channels.iter().map(lag).collect();
-        Ok(lags.into_iter().flatten().max().map_or(Replication::Broken, Replication::Behind))
+        Ok((channels, variables))
     }
+}
+
+fn judge(channels: &[Row], variables: &Variables) -> Step<Replication> {
+    if variables.is_galera() {
+        let role = variables.galera_role()?;
+        // A current node with a channel is also a replica of another cluster.
+        if role == Replication::Broken || channels.is_empty() {
+            return Ok(role);
+        }
+    }
+    if variables.is_writable() {
+        return Ok(Replication::Primary);
+    }
+    let lags: Option<Vec<Duration>> = channels.iter().map(lag).collect();
+    Ok(lags.into_iter().flatten().max().map_or(Replication::Broken, Replication::Behind))
 }
 
 /// Returns the delay of a replication channel; `None` unless both its threads run.
@@ -287,9 +315,14 @@ fn server_error(body: &[u8]) -> Stop {
     let start = if body.get(3) == Some(&b'#') { 9 } else { 3 };
     let detail = format!("{} (error {code})", printable(body.get(start..).unwrap_or_default()));
     match code {
-        // This host, account or database is denied, locked, expired or over its quota.
-        1044 | 1045 | 1049 | 1129 | 1130 | 1226 | 1227 | 1251 | 1698 | 1820 | 1862 | 3118
-        | 3159 | 4151 => misconfigured(detail),
+        // This host, account or database is denied, locked or expired, or its login plugin or init_connect fails.
+        1042 | 1044 | 1045 | 1049 | 1102 | 1129 | 1130 | 1184 | 1251 | 1275 | 1524 | 1698
+        | 1820 | 1862 | 3118 | 3159 | 3955 | 4150 | 4151 => misconfigured(detail),
+        // The account lacks a privilege, or exceeds its own limit of connections, rows or time.
+        1104 | 1142 | 1143 | 1203 | 1226 | 1227 | 1969 | 3024 => misconfigured(detail),
+        // The server is out of memory, connections or threads.
+        1037 | 1040 | 1041 | 1135 => overloaded(detail),
+        1021 => unwritable("the server cannot write: its disk is full (error 1021)"),
         _ => unhealthy(detail),
     }
 }

@@ -1,10 +1,12 @@
 //! PostgreSQL: a login and one simple query, in version 3 of the frontend/backend protocol.
 
+mod errors;
+
 use std::io;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use holdfast_failover::sample::{AbstentionKind, Phase};
+use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_types::spec::DatabaseCheck;
 use postgres_protocol::authentication::md5_hash;
 use postgres_protocol::authentication::sasl::{ChannelBinding, SCRAM_SHA_256, ScramSha256};
@@ -12,8 +14,10 @@ use postgres_protocol::message::frontend;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
+use self::errors::server_error;
 use super::{
-    Connection, Replication, lacks_tls, malformed, misconfigured, number, printable, unhealthy,
+    Connection, Position, Replication, Report, awaits_standby, lacks_tls, malformed, misconfigured,
+    number, overloaded, printable, unhealthy, unwritable,
 };
 use crate::connect::broken;
 use crate::prober::ProbeContext;
@@ -30,22 +34,55 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Replication> {
+) -> Step<Report> {
     if check.tls.is_some() {
         let mut request = BytesMut::new();
         frontend::ssl_request(&mut request);
         tcp.write_all(&request).await.map_err(|error| broken(Phase::Send, &error))?;
-        if tcp.read_u8().await.map_err(|error| broken(Phase::FirstByte, &error))? != b'S' {
-            return Err(lacks_tls());
+        match tcp.read_u8().await.map_err(|error| broken(Phase::FirstByte, &error))? {
+            b'S' => {}
+            b'E' => return Err(cannot_fork()),
+            _ => return Err(lacks_tls()),
         }
     }
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
-    let row = query(&mut connection).await;
+    let rows = query(&mut connection).await;
     let mut terminate = BytesMut::new();
     frontend::terminate(&mut terminate);
     connection.close(&terminate).await;
-    judge(&row?)
+    let (role, wal) = rows?;
+    if let Some(Wal { end, is_awaited: true }) = wal
+        && course.net.progress.has_stalled(course.spec, end.offset).await
+    {
+        return Err(unwritable("the server cannot write: its disk does not complete a WAL write"));
+    }
+    Ok(Report { replication: judge(&role)?, positions: wal.iter().map(|wal| wal.end).collect() })
+}
+
+/// The state of a server's write-ahead log.
+#[derive(Debug, Clone, Copy)]
+struct Wal {
+    end: Position,
+    /// Whether a process waits to write or flush it.
+    is_awaited: bool,
+}
+
+impl Wal {
+    fn parse(row: &str) -> Option<Self> {
+        let values: Vec<&str> = row.split('|').collect();
+        let [system, timeline, offset, waits] = values[..] else { return None };
+        let end = Position {
+            log: u64::from_str_radix(system, 16).ok()?,
+            timeline: u64::from_str_radix(timeline, 16).ok()?,
+            offset: offset.parse().ok()?,
+        };
+        Some(Self { end, is_awaited: waits == "t" })
+    }
+}
+
+fn cannot_fork() -> Stop {
+    overloaded("the server cannot start a process for the connection")
 }
 
 fn encode(write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Step<BytesMut> {
@@ -54,38 +91,28 @@ fn encode(write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Step<BytesMut>
     Ok(message)
 }
 
-/// Returns the body of the next message of this type, and skips others. Errors: the server sends one.
-async fn receive(connection: &mut Connection, wanted: u8) -> Step<Vec<u8>> {
+/// Returns the body of the next message of these types, and skips others. Errors: the server sends one.
+async fn receive(connection: &mut Connection, wanted: &[u8]) -> Step<Vec<u8>> {
     loop {
         let head = connection.read(5).await?;
+        // "could not fork" is sent without a length.
+        if head == b"Ecoul" {
+            return Err(cannot_fork());
+        }
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         let body = connection.read(length.checked_sub(4).ok_or_else(malformed)?).await?;
         if head[0] == b'E' {
             return Err(server_error(&body));
         }
-        if head[0] == wanted {
+        if wanted.contains(&head[0]) {
             return Ok(body);
         }
     }
 }
 
-fn server_error(body: &[u8]) -> Stop {
-    let field = |tag: u8| {
-        let found = body.split(|byte| *byte == 0).find(|field| field.first() == Some(&tag));
-        found.map(|field| printable(&field[1..])).unwrap_or_default()
-    };
-    let code = field(b'C');
-    let detail = format!("{} (SQLSTATE {code})", field(b'M'));
-    match code.get(..2) {
-        // Authorization, an unknown database, and access rules.
-        Some("28" | "3D" | "42") => misconfigured(detail),
-        _ => unhealthy(detail),
-    }
-}
-
 /// Returns the code and the data of the next authentication message.
 async fn challenge(connection: &mut Connection) -> Step<(u32, Vec<u8>)> {
-    let body = receive(connection, b'R').await?;
+    let body = receive(connection, b"R").await?;
     let (code, data) = body.split_first_chunk::<4>().ok_or_else(malformed)?;
     Ok((u32::from_be_bytes(*code), data.to_vec()))
 }
@@ -133,15 +160,30 @@ async fn scram(connection: &mut Connection, password: &str) -> Step {
     scram.finish(&data).map_err(|_| unhealthy("the server's SCRAM signature is wrong"))
 }
 
-/// Returns the only value of the query's only row.
-async fn query(connection: &mut Connection) -> Step<String> {
-    receive(connection, b'Z').await?;
+/// Returns the row about the role, and the state of the WAL if the user may read it.
+async fn query(connection: &mut Connection) -> Step<(String, Option<Wal>)> {
+    receive(connection, b"Z").await?;
     let message = encode(|out| frontend::query(QUERY, out))?;
     connection.send(&message).await?;
-    let row = receive(connection, b'D').await?;
-    receive(connection, b'Z').await?;
-    // The number of columns and the value's length come first.
-    row.get(6..).map(printable).ok_or_else(malformed)
+    let role = next_value(connection).await?.ok_or_else(malformed)?;
+    let mut wal = None;
+    loop {
+        match next_value(connection).await {
+            Ok(Some(row)) => wal = Wal::parse(&row),
+            Err(Stop::Fail(failure)) if failure.kind != FailureKind::Status => {
+                return Err(Stop::Fail(failure));
+            }
+            // The role is known, even if the server does not allow the later statements.
+            Ok(None) | Err(_) => return Ok((role, wal)),
+        }
+    }
+}
+
+/// Returns the only value of the next row; `None` after the last statement.
+async fn next_value(connection: &mut Connection) -> Step<Option<String>> {
+    let body = receive(connection, b"DZ").await?;
+    // In a row, the number of columns and the value's length come first. `ReadyForQuery` has one byte.
+    Ok(body.get(6..).map(printable))
 }
 
 fn judge(row: &str) -> Step<Replication> {
@@ -159,12 +201,14 @@ fn judge(row: &str) -> Step<Replication> {
     }
     let required = required_standbys(names);
     if number(connected)? < required {
-        return Err(unhealthy(format!(
+        return Err(awaits_standby(format!(
             "commits hang: {connected} of {required} synchronous standbys are connected"
         )));
     }
     if waits == "t" {
-        return Err(unhealthy("commits hang: a synchronous standby does not acknowledge them"));
+        return Err(awaits_standby(
+            "commits hang: a synchronous standby does not acknowledge them",
+        ));
     }
     Ok(Replication::Primary)
 }

@@ -1,16 +1,26 @@
-//! Redis: `AUTH`, `PING` and `INFO replication` in RESP2.
+//! Redis, Redis Cluster and Sentinel: `AUTH`, `PING` and `INFO` in RESP2.
 
 use std::time::Duration;
 
 use holdfast_types::spec::DatabaseCheck;
 use tokio::net::TcpStream;
 
-use super::{Connection, Replication, malformed, misconfigured, number, printable, unhealthy};
+use super::{
+    Connection, Replication, Report, awaits_standby, malformed, misconfigured, number, overloaded,
+    printable, unhealthy, unwritable,
+};
 use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop};
 
 /// Seconds for which an idle master is silent, by the default of `repl-ping-replica-period`.
 const PING_PERIOD: u64 = 10;
+/// Milliseconds above `maxmemory` after which eviction has evidently found no keys.
+const EVICTION_TIME: u64 = 5000;
+/// Sections of `INFO` that not every server has. Redis 6 takes only one in each command.
+const OPTIONAL_SECTIONS: [&str; 4] = ["cluster", "memory", "stats", "sentinel"];
+/// Most masters for which a Sentinel's quorum is tested.
+const MAX_MASTERS: usize = 4;
+const TOO_MANY_CLIENTS: &str = "ERR max number of clients";
 
 /// The last value of a reply, or the server's error.
 type Reply = Result<String, String>;
@@ -19,13 +29,15 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Replication> {
+) -> Step<Report> {
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
-    let found = replication(&mut connection).await;
+    let is_own_port = check.port.is_none_or(|port| port == course.spec.endpoint.port);
+    let found = replication(&mut connection, is_own_port).await;
     // Redis prefers a plain close to QUIT.
     connection.close(&[]).await;
-    found
+    // Pings pass down a chain of replicas, so their lag needs no positions.
+    Ok(Report { replication: found?, positions: Vec::new() })
 }
 
 async fn log_in(connection: &mut Connection, check: &DatabaseCheck) -> Step {
@@ -36,20 +48,49 @@ async fn log_in(connection: &mut Connection, check: &DatabaseCheck) -> Step {
     };
     match call(connection, &words).await? {
         Ok(_) => Ok(()),
-        Err(error) if error.starts_with("ERR max number of clients") => Err(unhealthy(error)),
+        Err(error) if error.starts_with(TOO_MANY_CLIENTS) || error.starts_with("DENIED") => {
+            Err(server_error(error))
+        }
         // The server's text may quote the password.
         Err(_) => Err(misconfigured("the server rejects the user or password")),
     }
 }
 
-async fn replication(connection: &mut Connection) -> Step<Replication> {
+/// Sends `PING` and `INFO` in one round trip, and returns the fields of all sections.
+async fn info(connection: &mut Connection) -> Step<String> {
+    let mut requests = encode(&["PING"]) + &encode(&["INFO", "replication"]);
+    requests.extend(OPTIONAL_SECTIONS.map(|section| encode(&["INFO", section])));
+    connection.send(requests.as_bytes()).await?;
     // Unlike INFO, PING fails while the server loads its data or cannot save it.
-    if let Err(error) = call(connection, &["PING"]).await?
+    if let Err(error) = receive(connection).await?
         && !error.starts_with("MASTERDOWN")
     {
         return Err(server_error(error));
     }
-    let info = call(connection, &["INFO", "replication"]).await?.map_err(server_error)?;
+    let mut info = receive(connection).await?.map_err(server_error)?;
+    for _ in OPTIONAL_SECTIONS {
+        info.push(' ');
+        info.extend(receive(connection).await?);
+    }
+    Ok(info)
+}
+
+async fn replication(connection: &mut Connection, is_own_port: bool) -> Step<Replication> {
+    let info = info(connection).await?;
+    if field(&info, "sentinel_masters").is_some() {
+        if !is_own_port {
+            return Err(misconfigured(
+                "the check's port is a Sentinel, which does not have the endpoint's role; remove port",
+            ));
+        }
+        return check_sentinel(connection, &info).await.map(|()| Replication::Primary);
+    }
+    if field(&info, "cluster_enabled") == Some("1") {
+        let cluster = call(connection, &["CLUSTER", "INFO"]).await?.map_err(server_error)?;
+        if field(&cluster, "cluster_state") != Some("ok") {
+            return Err(unhealthy("the node refuses queries: its cluster is down (CLUSTERDOWN)"));
+        }
+    }
     match (field(&info, "role"), field(&info, "master_link_status")) {
         (Some("master"), _) => {}
         (Some("slave"), Some("up")) => {
@@ -61,12 +102,15 @@ async fn replication(connection: &mut Connection) -> Step<Replication> {
         (Some("slave"), _) => return Ok(Replication::Broken),
         _ => return Err(malformed()),
     }
+    if is_out_of_memory(&info) {
+        return Err(unwritable("writes are refused: the server has reached maxmemory"));
+    }
     // The field exists only if the master requires at least one replica.
     if let Some(good) = field(&info, "min_slaves_good_slaves") {
         let setting = call(connection, &["CONFIG", "GET", "min-replicas-to-write"]).await?;
         let required: u64 = setting.ok().and_then(|text| text.parse().ok()).unwrap_or(1);
         if number(good)? < required {
-            return Err(unhealthy(format!(
+            return Err(awaits_standby(format!(
                 "writes are refused: {good} of {required} required replicas are in sync"
             )));
         }
@@ -74,26 +118,60 @@ async fn replication(connection: &mut Connection) -> Step<Replication> {
     Ok(Replication::Primary)
 }
 
+/// Fails a Sentinel that is cut off from its peers, because it may name a former master.
+async fn check_sentinel(connection: &mut Connection, info: &str) -> Step {
+    let mut stop = unhealthy("the Sentinel monitors no master");
+    for index in 0..MAX_MASTERS {
+        let Some(master) = field(info, &format!("master{index}")) else { break };
+        let name = master.split(',').find_map(|pair| pair.strip_prefix("name="));
+        match call(connection, &["SENTINEL", "CKQUORUM", name.ok_or_else(malformed)?]).await? {
+            Ok(_) => return Ok(()),
+            Err(error) => stop = server_error(error),
+        }
+    }
+    Err(stop)
+}
+
+fn is_out_of_memory(info: &str) -> bool {
+    let value = |name| field(info, name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+    let used = value("used_memory").saturating_sub(value("mem_not_counted_for_evict"));
+    let cannot_evict = field(info, "maxmemory_policy") == Some("noeviction")
+        || value("current_eviction_exceeded_time") > EVICTION_TIME;
+    let limit = value("maxmemory");
+    limit > 0 && used > limit && cannot_evict
+}
+
 fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
     info.split_whitespace().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))
 }
 
 fn server_error(error: String) -> Stop {
-    let denials = ["NOAUTH", "NOPERM", "ERR unknown command"];
-    if denials.iter().any(|start| error.starts_with(*start)) {
-        misconfigured(error)
-    } else {
-        unhealthy(error)
+    match error.split(' ').next().unwrap_or_default() {
+        "NOAUTH" | "NOPERM" | "DENIED" => misconfigured(error),
+        "MISCONF" => unwritable(error),
+        "BUSY" => overloaded(error),
+        _ if error.starts_with("ERR unknown command") => misconfigured(error),
+        _ if error.starts_with(TOO_MANY_CLIENTS) => overloaded(error),
+        _ => unhealthy(error),
     }
 }
 
-async fn call(connection: &mut Connection, words: &[&str]) -> Step<Reply> {
+fn encode(words: &[&str]) -> String {
     let mut request = format!("*{}\r\n", words.len());
     for word in words {
         request += &format!("${}\r\n{word}\r\n", word.len());
     }
-    connection.send(request.as_bytes()).await?;
-    let (mut pending, mut last) = (1_u64, String::new());
+    request
+}
+
+async fn call(connection: &mut Connection, words: &[&str]) -> Step<Reply> {
+    connection.send(encode(words).as_bytes()).await?;
+    receive(connection).await
+}
+
+async fn receive(connection: &mut Connection) -> Step<Reply> {
+    let mut pending = 1_u64;
+    let mut last = String::new();
     while pending > 0 {
         pending -= 1;
         let mut line = connection.read(3).await?;
