@@ -186,7 +186,7 @@ pub struct Decision {
     pub group: GroupId,
     /// Data at the name, with offline overrides.
     pub answers: Arc<NameAnswers>,
-    /// Endpoints that were down at the last change; empty if this agent does not know their health.
+    /// Endpoints that were down or standbys at the last change; empty if this agent does not know their health.
     pub down: BTreeSet<EndpointName>,
     serving: Arc<Serving>,
 }

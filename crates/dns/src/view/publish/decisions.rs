@@ -120,7 +120,10 @@ fn decision(
         decision.group = lane.group;
     }
     if let Some(status) = view.services.get(data.service.as_ref()?) {
-        let down = status.endpoints.iter().filter(|one| one.verdict == Verdict::Down);
+        let down = status
+            .endpoints
+            .iter()
+            .filter(|one| one.verdict == Verdict::Down || status.excludes_by_role(one));
         decision.down = down.map(|one| one.endpoint.clone()).collect();
     }
     Some(Arc::new(decision))
