@@ -27,6 +27,7 @@ class Pair:
     def start(self, site: str, grant: int = 0, wait: bool = True) -> None:
         self.stop(site)
         role = f"HOLDFAST_ROLE={'writer' if grant else 'standby'} HOLDFAST_GENERATION=0 HOLDFAST_EPOCH={grant}"
+        role += f" HOLDFAST_SERVICE=db HOLDFAST_GUARD={site}-1"
         serve = f"hooks/postgresql serve {site} host={ENDPOINTS[OTHER[site]]}"
         self.lab.start(f"{site}-server", f"env {role} {AS_POSTGRES} bash -c '{SUPERVISOR}' supervisor {serve}")
         if wait:
@@ -166,6 +167,43 @@ def an_unreachable_server_is_refused_and_a_synchronous_standby_has_no_lag(lab: L
     assert float(pair.call("lag", "eu", "us", env="HOLDFAST_PARAM_REPLICATION=synchronous")) == 0
 
 
+def a_call_for_another_server_changes_nothing(lab: Lab) -> None:
+    pair = Pair(lab)
+    started = sql("eu", "select pg_postmaster_start_time()")
+    for wrong in ("HOLDFAST_SERVICE=other", "HOLDFAST_FROM_ENDPOINTS=ap-1 HOLDFAST_TO_ENDPOINTS=ap-1"):
+        for action in ("lag", "demote", "fence", "promote", "verify", "detach", "rejoin"):
+            pair.call(action, "eu", "us", code=7, env=wrong)
+    pair.call("demote", "eu", "us", code=75, env="HOLDFAST_FROM_PORTS=5433 HOLDFAST_TIMEOUT_MS=0")
+    local = "HOLDFAST_GUARD=eu-1 HOLDFAST_FROM_ENDPOINTS=eu-1 HOLDFAST_FROM_PORTS=5432 hooks/postgresql local eu"
+    for advertised in (f"{ENDPOINTS['eu']}:5433", f"{ENDPOINTS['us']}:5432"):
+        assert lab.hook(f"{local} {advertised}", "demote", "eu", "us", 99).returncode == 7
+    assert sql("eu", "select pg_postmaster_start_time()") == started
+
+
+def lag_is_not_zero_once_the_primary_commits_alone(lab: Lab) -> None:
+    pair = Pair(lab)
+    pair.call("detach", "us", "eu")
+    synchronous = "HOLDFAST_PARAM_REPLICATION=synchronous"
+    until("a lag", lambda: float(pair.call("lag", "eu", "us", env=synchronous)) > 0)
+    pair.call("rejoin", "us", "eu")
+    until("no lag", lambda: float(pair.call("lag", "eu", "us", env=synchronous)) == 0)
+
+
+def actions_need_no_free_connection_slot(lab: Lab) -> None:
+    pair = Pair(lab)
+    for site, address in ENDPOINTS.items():
+        hold = (
+            f"for _ in $(seq 110); do psql -h {address} -U postgres -c 'select pg_sleep(120)' & sleep 0.1; done; wait"
+        )
+        lab.write(f"{site}-hold.sh", hold)
+        lab.start(f"{site}-hold", f"bash {site}-hold.sh")
+    logs = [lab.dir / f"{site}-hold.log" for site in ENDPOINTS]
+    until("full slots", lambda: all("too many clients" in log.read_text() for log in logs))
+    for action, origin, target in [("lag", "eu", "us"), ("verify", "eu", "eu"), ("detach", "us", "eu")]:
+        pair.call(action, origin, target)
+    pair.call("rejoin", "us", "eu")
+
+
 if __name__ == "__main__":
     run_tests(
         a_former_primary_restarts_before_it_rejoins,
@@ -177,4 +215,7 @@ if __name__ == "__main__":
         only_rejoin_undoes_detach_and_late_calls_do_not_undo_rejoin,
         a_demoted_primary_is_restored_and_a_fenced_one_is_not,
         an_unreachable_server_is_refused_and_a_synchronous_standby_has_no_lag,
+        a_call_for_another_server_changes_nothing,
+        lag_is_not_zero_once_the_primary_commits_alone,
+        actions_need_no_free_connection_slot,
     )
