@@ -56,7 +56,7 @@ use crate::server::caller::Caller;
 use crate::server::refusal::Refusal;
 
 /// What the methods need. [`Need::Judged`]: `apply` alone can say, or it is for everybody.
-const NEEDS: [(&str, Need); 143] = {
+const NEEDS: [(&str, Need); 145] = {
     use Need::{Change, Filtered, Judged, May, On, Recover};
     use Verb::{Administer, Audit, Declare, Keys, Order, Read, Report};
     [
@@ -127,6 +127,8 @@ const NEEDS: [(&str, Need); 143] = {
         ("DrillService/SignDrill", Change(Verb::Approve, "drill", &[2])),
         ("ExplainService/ExplainService", Filtered),
         ("ExplainService/RunCheck", Filtered),
+        ("HookService/WatchGuardCalls", May(Report)),
+        ("HookService/ChangeGuardCall", Change(Report, "service", &[2])),
         ("HookService/TestHook", Change(Order, "cluster/hooks", &[])),
         ("IncidentService/ListIncidents", Filtered),
         ("IncidentService/GetIncident", Filtered),

@@ -348,3 +348,44 @@ fn a_guard_stops_using_a_replaced_certificate_and_keeps_its_writer() {
     assert!(Path::new("/proc").join(writer[1].to_string()).exists());
     assert_eq!(events.0.try_wait().expect("it is ours"), None);
 }
+
+/// Logs each call. `promote` waits until the guard has restarted the program as the writer.
+const HOOK: &str = r#"
+echo "$HOLDFAST_GUARD $HOLDFAST_ACTION $HOLDFAST_TO_ADDRESSES:$HOLDFAST_TO_PORTS $HOLDFAST_ATTEMPT" >>calls
+while [ "$HOLDFAST_ACTION" = promote ] && read -r _ pid _ <"$HOLDFAST_GUARD.pids" && ! grep -q writer "$pid.role"; do
+  sleep 0.05
+done
+echo 0
+"#;
+
+#[test]
+fn each_guard_runs_the_actions_for_its_own_endpoint() {
+    let stage = Stage::new("hook", "5s");
+    stage.write("hook.sh", HOOK);
+    let hook =
+        "{ apiVersion: holdfast/v1, kind: Hook, metadata: { name: roles }, spec: { type: guard } }";
+    stage.write("hook.yaml", hook);
+    stage.sandbox.printed("apply -f hook.yaml", "table");
+    let options = "--standby --heartbeat beat --grace 300ms --hook sh --hook-arg hook.sh";
+    let as_user = stage.sandbox.run(&stage.line("e1", options));
+    assert_eq!(as_user.status.code(), Some(5), "{as_user:?}");
+
+    let context = stage.read("context.toml").expect("it exists");
+    let [mut first, second] = ["e1", "e2"].map(|endpoint| {
+        stage.sandbox.printed(&format!("ca issue workload {endpoint}"), "table");
+        stage.write(&format!("{endpoint}.toml"), &context.replace("ada", endpoint));
+        stage.guard(endpoint, &format!("{options} --context {endpoint}.toml"))
+    });
+    stage.await_status("2/2");
+    stage.edit("lease: 5s", "lease: 5s, switchover: { hook: roles, max_lag: 1s }");
+    stage.sandbox.printed(&format!("switchover {} --reason test --yes", stage.service), "table");
+    let expected = ["e2 lag", "e1 demote", "e2 promote", "e2 verify", "e1 rejoin"]
+        .map(|call| format!("{call} 127.0.0.3:80 1\n"))
+        .concat();
+    until("the actions", || stage.read("calls").filter(|calls| calls.ends_with(&expected)));
+
+    signal(first.pid(), Signal::TERM);
+    assert_eq!(first.exit_code(), Some(0));
+    signal(second.pid(), Signal::KILL);
+    await_end(&[stage.started("e1", &[]), stage.started("e2", &[])].concat());
+}

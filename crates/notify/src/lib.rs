@@ -20,6 +20,7 @@ mod delivery;
 mod dial;
 mod grpc;
 mod hook;
+pub mod hook_program;
 mod http;
 mod line_reader;
 mod mail;

@@ -22,7 +22,13 @@ fn text(name: Option<&impl ToString>) -> String {
 
 fn side(side: &CallSide) -> pb::Side {
     let (pool, region) = (text(side.pool.as_ref()), text(side.region.as_ref()));
-    pb::Side { pool, region, addresses: side.addresses.clone() }
+    pb::Side {
+        pool,
+        region,
+        addresses: side.addresses.clone(),
+        ports: side.ports.iter().copied().map(u32::from).collect(),
+        endpoints: side.endpoints.iter().map(ToString::to_string).collect(),
+    }
 }
 
 impl HookRequest {
@@ -31,6 +37,12 @@ impl HookRequest {
 
     /// Describes the next attempt of a call, which this agent makes.
     pub fn new(call: &Call, generation: u64, agent: &AgentName, region: &RegionName) -> Self {
+        let Self(request) = Self::for_guard(call, generation);
+        Self(pb::CallRequest { agent: agent.to_string(), region: region.to_string(), ..request })
+    }
+
+    /// Describes the next attempt of a call, which a guard makes.
+    pub fn for_guard(call: &Call, generation: u64) -> Self {
         Self(pb::CallRequest {
             hook: call.hook.to_string(),
             action: call.action.clone(),
@@ -43,8 +55,8 @@ impl HookRequest {
             attempt: call.claims.saturating_add(1),
             timeout_ms: millis(call.timeout),
             parameters: call.parameters.clone().into_iter().collect(),
-            agent: agent.to_string(),
-            region: region.to_string(),
+            agent: String::new(),
+            region: String::new(),
         })
     }
 
@@ -52,8 +64,15 @@ impl HookRequest {
     pub fn to_json(&self) -> Value {
         let Self(request) = self;
         let side = |side: &Option<pb::Side>| {
-            let pb::Side { pool, region, addresses } = side.clone().unwrap_or_default();
-            json!({ "pool": pool, "region": region, "addresses": addresses })
+            let pb::Side { pool, region, addresses, ports, endpoints } =
+                side.clone().unwrap_or_default();
+            json!({
+                "pool": pool,
+                "region": region,
+                "addresses": addresses,
+                "ports": ports,
+                "endpoints": endpoints,
+            })
         };
         json!({
             "hook": request.hook,

@@ -1,4 +1,6 @@
-//! `HookService`: a test takes the way of real calls, and the caller hears what came of it.
+//! `HookService`: tests hooks through the path of real calls, and delivers calls to guards.
+
+mod guard_calls;
 
 use std::sync::Arc;
 
@@ -10,7 +12,8 @@ use holdfast_wire::pb::v1::hook_service_server::HookService;
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Response, Status};
 
-use crate::server::context::Context;
+use crate::server::caller::Call;
+use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
 use crate::server::services::named;
 
@@ -19,6 +22,25 @@ use crate::server::services::named;
 pub(crate) struct Hooks(pub(crate) Context);
 
 impl HookService for Hooks {
+    type WatchGuardCallsStream = guard_calls::Changes;
+
+    async fn watch_guard_calls(
+        &self,
+        request: Request<pb::WatchGuardCallsRequest>,
+    ) -> Result<Response<Self::WatchGuardCallsStream>, Status> {
+        guard_calls::watch(&self.0, Call::of(request)?).await
+    }
+
+    async fn change_guard_call(
+        &self,
+        request: Request<pb::ChangeGuardCallRequest>,
+    ) -> Result<Response<pb::ChangeGuardCallResponse>, Status> {
+        let call = Call::of(request)?;
+        let command = guard_calls::command(&call.body);
+        let index = self.0.change(&call, &call.body.request_id, command).await?.index;
+        Ok(at(index, pb::ChangeGuardCallResponse { index }))
+    }
+
     async fn test_hook(
         &self,
         request: Request<pb::TestHookRequest>,

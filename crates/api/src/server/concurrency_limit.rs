@@ -27,7 +27,7 @@ pub(crate) const REQUESTS: (usize, usize) = (8192, 2048);
 /// Where heartbeats arrive.
 const BEATING: &str = "/holdfast.v1.RegistryService/Heartbeat";
 /// What answers with a stream.
-const STREAMING: [&str; 10] = [
+const STREAMING: [&str; 11] = [
     "/holdfast.v1.ResourceService/ListRevisions",
     "/holdfast.v1.ResourceService/WatchResources",
     "/holdfast.v1.RegistryService/WatchServices",
@@ -35,6 +35,7 @@ const STREAMING: [&str; 10] = [
     "/holdfast.v1.AuditService/ExportLog",
     "/holdfast.v1.BackupService/CreateBackup",
     "/holdfast.v1.AuthorizationService/WatchAuthorization",
+    "/holdfast.v1.HookService/WatchGuardCalls",
     "/grpc.health.v1.Health/Watch",
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
@@ -133,6 +134,6 @@ mod tests {
                 }
             }
         }
-        assert_eq!(streaming, 8);
+        assert_eq!(streaming, 9);
     }
 }

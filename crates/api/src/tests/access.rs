@@ -177,6 +177,8 @@ DrillService/AbortDrill             .      .         .        x        x        
 DrillService/SignDrill              .      .         .        .        .          .       .       x     x        .
 ExplainService/ExplainService       x      x         x        x        x          x       x       x     x        x
 ExplainService/RunCheck             x      x         x        x        x          x       x       x     x        x
+HookService/WatchGuardCalls         .      x         x        .        x          .       x       x     .        .
+HookService/ChangeGuardCall         .      x         x        .        x          .       x       x     .        .
 HookService/TestHook                .      .         .        x        x          .       x       x     .        x
 IncidentService/ListIncidents       x      x         x        x        x          x       x       x     x        x
 IncidentService/GetIncident         x      x         x        x        x          x       x       x     x        x

@@ -155,6 +155,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                     | Command::ChangeRegion(_)
                     | Command::MoveZone(_)
                     | Command::ChangeCall { .. }
+                    | Command::ChangeGuardCall { .. }
                     | Command::AcknowledgeWithdrawals { .. }
                     | Command::ReleaseAuthorization { .. }
                     | Command::ReportAlerts { .. }

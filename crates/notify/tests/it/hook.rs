@@ -54,6 +54,9 @@ fn call() -> Call {
         due: NOW,
         claims: 0,
         failures: 0,
+        guard: None,
+        lease: None,
+        deadline: None,
     }
 }
 

@@ -47,6 +47,8 @@ pub enum HookType {
     Command,
     /// The leader queries from Prometheus one number.
     Prometheus,
+    /// The guard of an endpoint runs the program in its `--hook` option.
+    Guard,
 }
 
 /// One of the two pools or regions that a call names.
@@ -63,7 +65,7 @@ pub enum HookSide {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Hook {
-    /// How agents call the hook.
+    /// How the hook is called.
     pub r#type: HookType,
     /// webhook, grpc, prometheus: the server; required. For Prometheus, it ends before `/api/v1`. Value: URL.
     #[serde(default)]
@@ -113,7 +115,7 @@ pub struct Hook {
     /// Texts that every call gets, such as `{port: "5432"}`; those of a step win. Default: `{}`.
     #[serde(default)]
     pub parameters: BTreeMap<String, String>,
-    /// command, webhook, grpc: those of `ping`, `lag` and `query` for which the program changes nothing. Checks and
+    /// command, guard, webhook, grpc: those of `ping`, `lag` and `query` for which the program changes nothing. Checks and
     /// tests send no others. Default: `[]`.
     #[serde(default)]
     pub answers: Vec<String>,
@@ -148,6 +150,7 @@ impl HookType {
             Self::Grpc => "grpc",
             Self::Command => "command",
             Self::Prometheus => "prometheus",
+            Self::Guard => "guard",
         }
     }
 
@@ -157,6 +160,7 @@ impl HookType {
             Self::Webhook => &[("url", "the URL that gets the calls"), ("secrets", NEW_SECRET)],
             Self::Grpc => &[("url", "the URL of the server, such as https://hooks.example:8443")],
             Self::Command => &[("command", "a name from [hooks.commands] of the agents")],
+            Self::Guard => &[],
             Self::Prometheus => &[
                 ("url", "the URL of the server, without /api/v1"),
                 ("query", "a query that gives one number"),
@@ -169,6 +173,7 @@ impl HookType {
         match self {
             Self::Webhook | Self::Grpc => &["token", "ca_pem", "answers"],
             Self::Command => &["regions", "agents", "side", "overlap", "answers"],
+            Self::Guard => &["answers"],
             Self::Prometheus => &["token", "user", "password", "tenant", "ca_pem"],
         }
     }
@@ -382,7 +387,10 @@ impl Plain for Hook {
     fn validate(&self) -> Result<(), SpecError> {
         self.check_keys()?;
         self.check_bounds()?;
-        if self.r#type == HookType::Command { Ok(()) } else { self.check_server() }
+        match self.r#type {
+            HookType::Command | HookType::Guard => Ok(()),
+            HookType::Webhook | HookType::Grpc | HookType::Prometheus => self.check_server(),
+        }
     }
 
     fn secrets(&mut self) -> Vec<(&'static str, &mut String)> {
@@ -428,6 +436,8 @@ mod tests {
             (json!({ "type": "grpc", "url": "http://192.0.2.1:9000/" }), ""),
             (json!({ "type": "grpc", "url": URL }), "url"),
             (json!({ "type": "command" }), "command"),
+            (json!({ "type": "guard", "answers": ["lag"] }), ""),
+            (json!({ "type": "guard", "command": "pg" }), "command"),
             (command("side", json!("to")), ""),
             (command("url", json!(URL)), "url"),
             (command("timeout", json!("99ms")), "timeout"),

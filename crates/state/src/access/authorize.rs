@@ -101,6 +101,9 @@ impl State {
             Command::ReleaseAuthorization { service, endpoint, .. } => {
                 Ask::to_release(actor, service, endpoint)?
             }
+            Command::ChangeGuardCall { service, endpoint, .. } => {
+                Ask::to_run_calls(actor, service, endpoint)?
+            }
             // The export of a team has its quota, which it may apply unchanged.
             Command::ApplyResource { resource, .. } if self.repeats_quota(actor, resource) => {
                 Ask::to_declare("service", format_args!("{}/*", resource.name))

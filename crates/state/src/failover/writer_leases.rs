@@ -202,7 +202,9 @@ impl State {
             .filter(|one| one.r#type != HookType::Prometheus)?;
         // The declaration may not have the former endpoint any more.
         let addresses = Vec::from([former.address.to_string()]);
-        let from = CallSide { addresses, ..CallSide::of(spec, &former.pool) };
+        let ports = Vec::from([former.port]);
+        let endpoints = Vec::from([former.endpoint.clone()]);
+        let from = CallSide { addresses, ports, endpoints, ..CallSide::of(spec, &former.pool) };
         let call = NewCall {
             service: Some(spec.id.clone()),
             from,

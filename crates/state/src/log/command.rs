@@ -455,6 +455,17 @@ pub enum Command {
         /// The change.
         change: CallChange,
     },
+    /// Claims a call of a hook for a guard, renews the claim, or records the result.
+    ChangeGuardCall {
+        /// Service of the guard.
+        service: ServiceId,
+        /// Endpoint of the guard.
+        endpoint: EndpointName,
+        /// Id of the call.
+        id: CallId,
+        /// The change.
+        change: CallChange,
+    },
     /// Calls a hook once, with an action that only reads.
     TestHook(HookTest),
     /// Approves a held move, ends a placement, or gives an order against named safety rules.
@@ -677,6 +688,7 @@ impl Command {
             Self::ReportHeadroom { .. } => "report_headroom",
             Self::RecordSeen { .. } => "record_seen",
             Self::ChangeCall { .. } => "change_call",
+            Self::ChangeGuardCall { .. } => "change_guard_call",
             Self::TestHook(_) => "test_hook",
             Self::SetPause { .. } => "set_pause",
             Self::EndPause { .. } => "end_pause",

@@ -112,6 +112,7 @@ impl Command {
             | Self::Attest(_)
             | Self::ChangeOutbox { .. }
             | Self::ChangeCall { .. }
+            | Self::ChangeGuardCall { .. }
             | Self::RecordPlan { .. }
             | Self::KeepWatch
             | Self::AdvanceTime => CommandFamily::Upkeep,

@@ -473,6 +473,9 @@ impl State {
             Command::ChangeCall { agent, id, change } => {
                 self.change_call(work, *agent, *id, change)
             }
+            Command::ChangeGuardCall { service, endpoint, id, change } => {
+                self.change_guard_call(work, service, endpoint, *id, change)
+            }
             Command::TestHook(test) => self.test_hook(work, test),
             Command::RaiseLogicVersion { version } => self.raise_logic_version(work, *version),
             Command::AcknowledgeAlert { key, comment, withdraw } => {

@@ -1,11 +1,11 @@
-//! `ChangeCall` and `TestHook`: agents claim calls of hooks and report on them; people test a hook.
+//! Agents and guards claim calls of hooks and report on them; people test a hook.
 
 use alloc::format;
 use alloc::string::ToString;
 
 use holdfast_failover::writer::LAG;
 use holdfast_ops::resource::{Hook, HookType};
-use holdfast_types::id::{AgentId, PoolName};
+use holdfast_types::id::{AgentId, EndpointName, PoolName, ServiceId};
 use holdfast_types::time::for_certain;
 
 use crate::State;
@@ -15,7 +15,7 @@ use crate::recovery::hook_call::{
     Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, HookCalls,
     HookTest, NewCall, PING, QUERY, only_reads,
 };
-use crate::recovery::hook_dispatch::REPORT_WITHIN;
+use crate::recovery::hook_dispatch::{MOST_CLAIMS, REPORT_WITHIN};
 use crate::validate::not_found;
 
 impl Call {
@@ -35,20 +35,62 @@ impl State {
         id: CallId,
         change: &CallChange,
     ) -> Result<Reply, Rejection> {
+        self.change_claim(work, CallPhase::Claimed(agent), id, change)
+    }
+
+    /// `ChangeGuardCall`: like `ChangeCall`, for the guard of an endpoint.
+    pub(crate) fn change_guard_call(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        service: &ServiceId,
+        endpoint: &EndpointName,
+        id: CallId,
+        change: &CallChange,
+    ) -> Result<Reply, Rejection> {
+        let call =
+            self.data.calls.open.get(&id).filter(|call| call.is_for_guard(service, endpoint));
+        let is_deleted = |call: &Call| {
+            !call.is_claimed() && Hook::named(&self.data.resources, &call.hook).is_none()
+        };
+        if call.is_none_or(|call| is_deleted(call)) {
+            return Err(Rejection::Superseded(format!("{endpoint} has no open call {id}")));
+        }
+        self.change_claim(work, CallPhase::AtGuard, id, change)
+    }
+
+    /// Applies a change by the sender whose claims have this phase.
+    fn change_claim(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        phase: CallPhase,
+        id: CallId,
+        change: &CallChange,
+    ) -> Result<Reply, Rejection> {
         let superseded = |what: &str| Rejection::Superseded(format!("call {id} {what}"));
         let call = self.data.calls.open.get(&id).ok_or_else(|| superseded("has ended"))?;
-        let has = |claim: u32| call.phase == CallPhase::Claimed(agent) && call.claims == claim;
-        let is_next = |claim: u32| {
-            call.phase == CallPhase::Waiting && call.claims.checked_add(1) == Some(claim)
-        };
+        let has = |claim: u32| call.phase == phase && call.claims == claim;
+        // A restarted guard replaces its own claim.
+        let is_free = call.phase == CallPhase::Waiting
+            || call.phase == CallPhase::AtGuard && call.claims < MOST_CLAIMS;
+        let is_next = |claim: u32| is_free && call.claims.checked_add(1) == Some(claim);
+        let lease_end = call.lease.map(|lease| self.data.at + for_certain(lease));
         match change {
-            CallChange::Claim { claim } if is_next(*claim) => {
-                if !self.may_claim(call, agent) {
+            CallChange::Claim { claim } | CallChange::ClaimRenewable { claim }
+                if is_next(*claim) =>
+            {
+                if let CallPhase::Claimed(agent) = phase
+                    && !self.may_claim(call, agent)
+                {
                     return Err(superseded(&format!("is not for agent {agent}")));
                 }
-                let due = self.data.at + for_certain(call.timeout) + REPORT_WITHIN;
-                let phase = CallPhase::Claimed(agent);
-                self.put_call(Call { phase, due, claims: *claim, ..Call::clone(call) });
+                let end = self.data.at + for_certain(call.timeout) + REPORT_WITHIN;
+                let deadline = matches!(change, CallChange::ClaimRenewable { .. }).then_some(end);
+                let due = deadline.min(lease_end).unwrap_or(end);
+                self.put_call(Call { phase, due, deadline, claims: *claim, ..Call::clone(call) });
+            }
+            CallChange::Renew { claim } if has(*claim) => {
+                let due = call.deadline.min(lease_end).map_or(call.due, |end| end.max(call.due));
+                self.put_call(Call { due, ..Call::clone(call) });
             }
             CallChange::Report { claim, result } if has(*claim) => {
                 let (call, result) = (Call::clone(call), judged(call, result));
@@ -65,6 +107,9 @@ impl State {
     /// Returns `true` for the leader, or for an agent that may run the call's command.
     fn may_claim(&self, call: &Call, agent: AgentId) -> bool {
         let Some(hook) = Hook::named(&self.data.resources, &call.hook) else { return false };
+        if hook.r#type == HookType::Guard || call.guard.is_some() {
+            return false;
+        }
         if hook.r#type != HookType::Command {
             return self.data.term.is_some_and(|(_, leader)| leader == agent);
         }
@@ -90,6 +135,11 @@ impl State {
                 "hook {hook} might act on {action}; if it changes nothing then, add {action} to its \
                  answers"
             )));
+        }
+        if hook.r#type == HookType::Guard && test.from.is_none() && test.to.is_none() {
+            let problem =
+                format!("hook {} runs on guards; choose one with --service and --to", test.hook);
+            return Err(Rejection::InvalidOrder(problem));
         }
         let tests = self.data.calls.open.values().filter(|call| call.owner == CallOwner::Test);
         if tests.count() >= HookCalls::MOST_TESTS {

@@ -87,7 +87,7 @@ impl State {
         events.any(|event| !matches!(event, Event::CommandRefused { .. }))
             || match &work.entry.command {
                 Command::ReportConditions { .. } | Command::ReportHeadroom { .. } => true,
-                Command::ChangeCall { id, .. } => {
+                Command::ChangeCall { id, .. } | Command::ChangeGuardCall { id, .. } => {
                     self.data.calls.tests.back().is_some_and(|test| test.id == *id)
                 }
                 _ => false,

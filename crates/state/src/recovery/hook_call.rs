@@ -1,4 +1,5 @@
-//! Calls of hooks: the group opens one, an agent claims it through the log, and reports its result.
+//! Calls of hooks: the group opens one, an agent or a guard claims it through the log, and reports
+//! its result.
 //!
 //! ```text
 //! open ─▶ Waiting ──Claim──▶ Claimed ──Report, or its time is over──▶ ended: the owner reads it in that entry
@@ -20,10 +21,11 @@ use core::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use holdfast_failover::writer::{DEMOTE, WriterAction};
 use holdfast_ops::resource::{Hook, HookNumber, HookSide, HookType};
 pub use holdfast_types::id::CallId;
 use holdfast_types::id::{
-    AgentId, AgentName, Epoch, PoolName, RegionName, ResourceName, ServiceId,
+    AgentId, AgentName, EndpointName, Epoch, PoolName, RegionName, ResourceName, ServiceId,
 };
 use holdfast_types::shared_map::SharedMap;
 use holdfast_types::spec::Service;
@@ -82,6 +84,12 @@ pub struct CallSide {
     pub region: Option<RegionName>,
     /// Addresses of the pool's first endpoints.
     pub addresses: Vec<String>,
+    /// Their ports, in the same order.
+    #[serde(default)]
+    pub ports: Vec<u16>,
+    /// Their names, in the same order.
+    #[serde(default)]
+    pub endpoints: Vec<EndpointName>,
 }
 
 impl CallSide {
@@ -92,7 +100,9 @@ impl CallSide {
         Self {
             pool: Some(pool.clone()),
             region: declared.and_then(|one| one.region.clone()),
-            addresses: endpoints.map(|endpoint| endpoint.address.to_string()).collect(),
+            addresses: endpoints.clone().map(|endpoint| endpoint.address.to_string()).collect(),
+            ports: endpoints.clone().map(|endpoint| endpoint.port).collect(),
+            endpoints: endpoints.map(|endpoint| endpoint.name.clone()).collect(),
         }
     }
 
@@ -154,6 +164,8 @@ pub enum CallPhase {
     Claimed(AgentId),
     /// An attempt failed, and the next one is not due yet.
     Resting,
+    /// The guard of [`Call::guard`] makes an attempt.
+    AtGuard,
 }
 
 /// An open call of a hook.
@@ -191,9 +203,37 @@ pub struct Call {
     pub claims: u32,
     /// Number of attempts that failed.
     pub failures: u32,
+    /// Endpoint whose guard runs the call; absent if an agent does.
+    pub guard: Option<EndpointName>,
+    /// Time for which a renewable claim lasts; absent if claims last for the whole attempt.
+    pub lease: Option<Duration>,
+    /// Time beyond which the present claim cannot be renewed, if it is renewable.
+    pub deadline: Option<Timestamp>,
 }
 
 impl Call {
+    /// Returns `true` if an agent or a guard makes an attempt.
+    pub fn is_claimed(&self) -> bool {
+        matches!(self.phase, CallPhase::Claimed(_) | CallPhase::AtGuard)
+    }
+
+    /// Returns `true` if the guard of this endpoint runs the call.
+    pub fn is_for_guard(&self, service: &ServiceId, endpoint: &EndpointName) -> bool {
+        self.service.as_ref() == Some(service) && self.guard.as_ref() == Some(endpoint)
+    }
+
+    /// Returns the endpoint that the action applies to. The parameter `side` can choose it.
+    pub fn subject(&self) -> Option<&EndpointName> {
+        let is_from = match self.parameters.get("side").map(String::as_str) {
+            Some("from") => true,
+            Some("to") => false,
+            _ if self.action == PING => self.to.endpoints.is_empty(),
+            _ => [DEMOTE, FENCE, WriterAction::Rejoin.label()].contains(&self.action.as_str()),
+        };
+        let side = if is_from { &self.from } else { &self.to };
+        side.endpoints.first()
+    }
+
     /// Returns the agent that makes an attempt.
     pub fn claimed_by(&self) -> Option<AgentId> {
         if let CallPhase::Claimed(agent) = self.phase { Some(agent) } else { None }
@@ -333,7 +373,7 @@ pub struct EndedCall {
     pub result: CallResult,
 }
 
-/// What an agent says about a call; `claim` is the number of its claim.
+/// What an agent or a guard says about a call; `claim` is the number of its claim.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallChange {
     /// The agent asks for permission to make an attempt.
@@ -350,6 +390,16 @@ pub enum CallChange {
     },
     /// The agent has a claim and makes no attempt, as after a restart.
     Release {
+        /// Number of the claim.
+        claim: u32,
+    },
+    /// Like `Claim`, with the promise to stop the attempt within [`Call::lease`] unless renewed.
+    ClaimRenewable {
+        /// One more than the call's claims so far.
+        claim: u32,
+    },
+    /// Extends a renewable claim.
+    Renew {
         /// Number of the claim.
         claim: u32,
     },

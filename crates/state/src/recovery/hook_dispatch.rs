@@ -8,6 +8,9 @@
 //! | over the network | another agent leads; a request that was sent cannot be called back |
 //! | a command that only reads, or has `overlap` | its agent is silent |
 //! | any | its agent is removed, or says that it makes no attempt |
+//!
+//! A guard's claim, and an agent's on a switchover command, lasts only one writer lease at a time.
+//! Its holder kills the program before an unrenewed claim ends, so attempts do not overlap.
 
 use alloc::collections::BTreeSet;
 use alloc::format;
@@ -18,6 +21,7 @@ use core::time::Duration;
 
 use holdfast_ops::resource::{Hook, HookSide, HookType};
 use holdfast_types::id::{AgentId, Epoch, ResourceName};
+use holdfast_types::logic_version::GUARD_HOOKS;
 use holdfast_types::time::spelled;
 
 use crate::State;
@@ -33,10 +37,12 @@ use crate::recovery::hook_call::{
 pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
 /// Shortest time for which a call waits for a claim.
 const SHORTEST_WAIT: Duration = Duration::from_secs(10);
+/// Shortest time for which a renewable claim lasts.
+const SHORTEST_LEASE: Duration = Duration::from_secs(5);
 /// Pause after the first failure, which doubles with each, and the longest pause.
 const RESTS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 /// Most claims of a call, with those that were released.
-const MOST_CLAIMS: u32 = 30;
+pub(super) const MOST_CLAIMS: u32 = 30;
 
 impl ApplyContext<'_> {
     /// Takes the calls of an owner that ended in this entry.
@@ -62,7 +68,7 @@ impl State {
         let mut parameters = hook.parameters.clone();
         parameters.extend(new.parameters);
         let (shortest, longest) = Hook::TIMEOUTS;
-        let call = Call {
+        let mut call = Call {
             id: CallId(self.data.calls.last.0.saturating_add(1)),
             owner: new.owner,
             hook: new.hook,
@@ -79,7 +85,11 @@ impl State {
             due: self.data.at,
             claims: 0,
             failures: 0,
+            guard: None,
+            lease: None,
+            deadline: None,
         };
+        self.route_call(&mut call, hook.r#type);
         if !only_reads(&call.action) {
             let event = Event::CallOpened {
                 key: call.idempotency_key(),
@@ -93,6 +103,28 @@ impl State {
         let id = call.id;
         self.offer_call(call);
         Ok(id)
+    }
+
+    /// Chooses the guard of a new call, and the length of its claims.
+    fn route_call(&self, call: &mut Call, hook: HookType) {
+        if self.data.logic_version < GUARD_HOOKS {
+            for side in [&mut call.from, &mut call.to] {
+                side.ports.clear();
+                side.endpoints.clear();
+            }
+            return;
+        }
+        let service = call.service.as_ref().and_then(|id| self.data.services.get(id));
+        let Some(rules) = service.and_then(|it| it.spec.failover.exclusive.as_ref()) else {
+            return;
+        };
+        if hook == HookType::Guard {
+            call.guard = call.subject().cloned();
+        }
+        let is_switchover = hook == HookType::Command && matches!(call.owner, CallOwner::Writer(_));
+        if is_switchover || call.guard.is_some() {
+            call.lease = Some(rules.lease.max(SHORTEST_LEASE));
+        }
     }
 
     /// Ends a call without a result for its owner; its agent stops the attempt.
@@ -117,12 +149,20 @@ impl State {
         let busy = if due.is_empty() { BTreeSet::new() } else { self.busy_hooks() };
         for call in due.into_iter().map(Arc::unwrap_or_clone) {
             match call.phase {
+                CallPhase::AtGuard => {
+                    let result =
+                        CallResult::new(CallStatus::Failed, "its guard stopped responding");
+                    self.end_attempt(work, call, result);
+                }
+                CallPhase::Claimed(_) if call.deadline.is_some_and(|end| end > call.due) => {
+                    self.release_call(work, call);
+                }
                 CallPhase::Claimed(_) => {
                     let why =
                         format!("its agent reported nothing within {}", spelled(call.timeout));
                     self.end_attempt(work, call, CallResult::new(CallStatus::TimedOut, &why));
                 }
-                CallPhase::Waiting if !busy.contains(&call.hook) => {
+                CallPhase::Waiting if call.guard.is_some() || !busy.contains(&call.hook) => {
                     let result = CallResult::new(CallStatus::Unclaimed, &self.why_unclaimed(&call));
                     self.end_call(work, &call, result);
                 }
@@ -155,7 +195,7 @@ impl State {
                     self.release_call(work, Call::clone(call));
                 }
                 // Nobody could report without a leader.
-                CallPhase::Claimed(_) if is_new_term => {
+                CallPhase::Claimed(_) | CallPhase::AtGuard if is_new_term => {
                     let due = call.due.max(self.data.at + REPORT_WITHIN);
                     self.put_call(Call { due, ..Call::clone(call) });
                 }
@@ -187,7 +227,9 @@ impl State {
 
     /// Lets agents claim a call.
     fn offer_call(&mut self, call: Call) {
-        let due = self.data.at + call.timeout.max(SHORTEST_WAIT);
+        // A guard that is running reaches the cluster within a lease.
+        let lease = call.lease.filter(|_| call.guard.is_some());
+        let due = self.data.at + lease.unwrap_or(call.timeout.max(SHORTEST_WAIT));
         self.put_call(Call { phase: CallPhase::Waiting, due, ..call });
     }
 
@@ -213,11 +255,16 @@ impl State {
         let agent = call.claimed_by();
         if !only_reads(&call.action) {
             let state = agent.and_then(|agent| self.data.agents.get(&agent));
+            let guard = call.guard.as_ref().filter(|_| call.is_claimed());
+            let guard = guard.map(|endpoint| format!("guard:{endpoint}"));
             let event = Event::CallEnded {
                 key: call.idempotency_key(),
                 hook: call.hook.clone(),
                 action: call.action.clone(),
-                agent: state.map(|state| state.agent.name.to_string()).unwrap_or_default(),
+                agent: state
+                    .map(|state| state.agent.name.to_string())
+                    .or(guard)
+                    .unwrap_or_default(),
                 attempts: call.claims,
                 result: result.clone(),
             };
@@ -242,6 +289,12 @@ impl State {
         let Some(hook) = Hook::named(&self.data.resources, &call.hook) else {
             return format!("hook {} was deleted", call.hook);
         };
+        if let Some(endpoint) = &call.guard {
+            return format!("the guard of {endpoint} did not run it; start that guard with --hook");
+        }
+        if hook.r#type == HookType::Guard {
+            return "it runs on a guard; call it for a pool of an exclusive service".into();
+        }
         let Some(command) = &hook.command else {
             return "the leader did not claim the call; look at its log".into();
         };

@@ -106,6 +106,7 @@ impl Groups {
         let actor = match sender {
             "system" | "region" => Actor::system(),
             "agent" => Actor::new(ActorKind::Agent, "agent-1"),
+            "guard" => Actor::new(ActorKind::Workload, "e1"),
             person => Actor::new(ActorKind::Person, person),
         };
         let command = expand(line, &self.states, mutation)?;

@@ -104,6 +104,7 @@ fn stored(name: &str, argument: &str, data: &Snapshot) -> Option<Value> {
     let zone = || data.zones.get(&argument.parse().expect("a name"));
     Some(match name {
         "index" => json!(data.index),
+        "call" => json!(data.calls.open.values().find(|call| call.guard.is_some())?.id),
         "term" => json!(data.term?.0),
         "version" => json!(State::LOGIC_VERSION),
         "settings" => json!(data.settings),

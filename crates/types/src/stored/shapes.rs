@@ -191,12 +191,13 @@ const SHAPES: &[Shape] = shapes! {
     BudgetMethod [ occurrences timeslices ratio_timeslices ]
     BurnState [ Quiet Firing Recovering ]
     Burning { rules unmeasured due }
-    Call { id owner hook action service from to epoch parameters timeout attempts opened_at phase due claims failures }
-    CallChange [ Claim { claim } Report { claim result } Release { claim } ]
+    Call { id owner hook action service from to epoch parameters timeout attempts opened_at phase due claims failures
+        guard @19 lease @19 deadline @19 }
+    CallChange [ Claim { claim } Report { claim result } Release { claim } ClaimRenewable @19 { claim } Renew @19 { claim } ]
     CallOwner [ Test Run Fence Drill Readiness Writer @18 ]
-    CallPhase [ Waiting Claimed Resting ]
+    CallPhase [ Waiting Claimed Resting AtGuard @19 ]
     CallResult { status value output }
-    CallSide { pool region addresses }
+    CallSide { pool region addresses ports @19 endpoints @19 }
     CallStatus [ Succeeded Failed Refused TimedOut Unclaimed Cancelled ]
     Candidate { key weight }
     CastBallot { ballot certificates }
@@ -245,7 +246,8 @@ const SHAPES: &[Shape] = shapes! {
         RecordAddresses @18 { agent lookups } ResumeMonitoring @18 { reason }
         RegisterLeased @18 RenewLease @18 { lease }
         DecideApproval @18 { id decision comment } ReleaseResource @18 { resource }
-        SetSwitches @19 { on off reason } DeclareDnsAddresses @19 { agent addresses } ]
+        SetSwitches @19 { on off reason } DeclareDnsAddresses @19 { agent addresses }
+        ChangeGuardCall @19 { service endpoint id change } ]
     CommandCheck { command port fail_on_warning }
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
@@ -396,7 +398,7 @@ const SHAPES: &[Shape] = shapes! {
     HookInquiry { hook action service mark open call asked_at agent result }
     HookSide [ from to ]
     HookTest { hook action service from to }
-    HookType [ webhook grpc command prometheus ]
+    HookType [ webhook grpc command prometheus guard @19 ]
     HostLookup { service name addresses }
     HttpCheck { tls version method path host headers port expect_status expect_body max_latency follow_redirects
         reuse_connection @16 standby_status @18 body @18 assertions @18 oauth2 @18 proxy @18 proxy_protocol @18

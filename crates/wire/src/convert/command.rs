@@ -170,6 +170,9 @@ oneof!(Command => Kind in pb {
             Kind::ReportBackup(super::backup::schedule::report(*agent, report))
         }
         Command::RecordSeen { run, seen } => Kind::RecordSeen(super::recovery::plan_run::seen(*run, seen)),
+        Command::ChangeGuardCall { service, endpoint, id, change } => {
+            Kind::ChangeGuardCall(hook_call::guard_change(service, endpoint, *id, change))
+        }
         Command::ChangeCall { agent, id, change } => {
             Kind::ChangeCall(hook_call::change(*agent, *id, change))
         }
@@ -208,6 +211,7 @@ oneof!(Command => Kind in pb {
         Kind::ChangeRetention(change) => super::retention_command(change),
         Kind::ReportBackup(proto) => super::backup::schedule::from_report(proto),
         Kind::RecordSeen(proto) => super::recovery::plan_run::from_seen(&proto),
+        Kind::ChangeGuardCall(proto) => hook_call::from_guard_change(proto),
         Kind::ChangeCall(proto) => hook_call::from_change(proto),
         Kind::ChangeOutbox(proto) => {
             let (to, change) = outbox::from_change(proto)?;
@@ -272,6 +276,7 @@ fn label(kind: &Kind) -> &'static str {
         Kind::RecordSeen(_) => "record_seen",
         Kind::ReplaySpool(_) => "replay_spool",
         Kind::ChangeCall(_) => "change_call",
+        Kind::ChangeGuardCall(_) => "change_guard_call",
         Kind::TestHook(_) => "test_hook",
         Kind::RaiseLogicVersion(_) => "raise_logic_version",
         Kind::RecoverGroup(_) => "recover_group",

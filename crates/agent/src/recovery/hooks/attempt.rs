@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_consensus::Group;
-use holdfast_notify::Courier;
+use holdfast_failover::observation::ObserverState;
+use holdfast_notify::{Courier, hook_program};
 use holdfast_ops::resource::{Hook, HookType, ResourceKey, ResourceKind, ResourceSpec};
 use holdfast_seal::SealingKeys;
 use holdfast_state::recovery::hook_call::{Call, CallChange, CallId, CallResult, CallStatus};
@@ -30,6 +31,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// Time that a claim may take before it shortens the attempt. The group waits twice as long for a
 /// report, so an attempt has ended before its claim does.
 const CLAIM_WITHIN: Duration = Duration::from_secs(1);
+/// Time for which an agent whose checks of a server fail leaves its calls to the other agents.
+const DEFER: Duration = Duration::from_millis(500);
 
 /// An agent, with all that it needs to call hooks.
 pub(super) struct HookRunner {
@@ -47,8 +50,15 @@ pub(super) struct HookRunner {
 impl HookRunner {
     /// Claims a call that waits in this view, makes one attempt, and reports it.
     pub(super) async fn attempt(&self, view: Arc<View>, call: &Call) {
+        if call.lease.is_some() && self.sees_subject_down(&view, call) {
+            sleep(DEFER).await;
+        }
         let (claim, asked) = (call.claims.saturating_add(1), Instant::now());
-        let claimed = self.propose(call.id, CallChange::Claim { claim }).await;
+        let change = match call.lease {
+            Some(_) => CallChange::ClaimRenewable { claim },
+            None => CallChange::Claim { claim },
+        };
+        let claimed = self.propose(call.id, change).await;
         if claimed.as_ref().is_none_or(|outcome| outcome.result.is_err()) {
             return self.settle(claimed).await;
         }
@@ -56,7 +66,13 @@ impl HookRunner {
         if deadline <= Instant::now() {
             return self.release(call.id, claim).await;
         }
-        let result = timeout_at(deadline, self.call(view, call)).await.unwrap_or_else(|_| {
+        let ended = tokio::select! {
+            biased;
+            () = self.hold_claim(call, claim, asked) => None,
+            ended = timeout_at(deadline, self.call(view, call)) => Some(ended),
+        };
+        let Some(ended) = ended else { return self.release(call.id, claim).await };
+        let result = ended.unwrap_or_else(|_| {
             let why = format!("it did not finish within {}", spelled(call.timeout));
             CallResult::new(CallStatus::TimedOut, &why)
         });
@@ -75,6 +91,28 @@ impl HookRunner {
                 return;
             }
         }
+    }
+
+    /// Returns `true` if this agent's check of the call's endpoint fails, so it may not reach it.
+    fn sees_subject_down(&self, view: &View, call: &Call) -> bool {
+        let service = call.service.as_ref().and_then(|id| view.services.get(id));
+        service
+            .into_iter()
+            .flat_map(|service| service.endpoints.iter())
+            .filter(|status| Some(&status.endpoint) == call.subject())
+            .flat_map(|status| &status.checks)
+            .flat_map(|check| check.opinions.iter())
+            .any(|one| one.agent == self.id && one.state == ObserverState::Down)
+    }
+
+    /// Returns when a renewable claim has lapsed, and never for another.
+    async fn hold_claim(&self, call: &Call, claim: u32, asked: Instant) {
+        let Some(lease) = call.lease else { return std::future::pending().await };
+        let renew = || async move {
+            let renewed = self.propose(call.id, CallChange::Renew { claim }).await;
+            renewed.map(|outcome| outcome.result.is_ok())
+        };
+        hook_program::hold_claim(lease, asked, renew).await;
     }
 
     /// Gives a claim back, for which this agent makes no attempt.
@@ -121,6 +159,7 @@ impl HookRunner {
             (self.courier.on_behalf_of("hook", key.name.as_str()), self.clock.now());
         match hook.r#type {
             HookType::Command => self.run(&hook, &request, only_looks).await,
+            HookType::Guard => CallResult::new(CallStatus::Failed, "only guards run this hook"),
             HookType::Prometheus => courier.query_hook(&hook, call, at).await,
             _ if only_looks => courier.reach_hook(&hook, at).await,
             HookType::Webhook => {
@@ -141,13 +180,6 @@ impl HookRunner {
         if !only_looks {
             return command::run(allowed, &request.to_json()).await;
         }
-        match command::check(allowed) {
-            Ok(()) => {
-                let said =
-                    "its program is executable; it is not run, because answers lacks the action";
-                CallResult::new(CallStatus::Succeeded, said)
-            }
-            Err(why) => CallResult::new(CallStatus::Failed, &why),
-        }
+        hook_program::checked(command::check(allowed))
     }
 }

@@ -21,7 +21,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use holdfast_consensus::Group;
-use holdfast_ops::resource::{Hook, ResourceKey, ResourceKind};
+use holdfast_ops::resource::{Hook, HookType, ResourceKey, ResourceKind};
 use holdfast_seal::SealingKeys;
 use holdfast_state::View;
 use holdfast_state::recovery::hook_call::{Call, CallId, CallPhase};
@@ -163,6 +163,9 @@ impl HookClaims {
     }
 
     fn may_claim(&self, view: &View, hook: &Hook, call: &Call) -> bool {
+        if hook.r#type == HookType::Guard || call.guard.is_some() {
+            return false;
+        }
         let Some(command) = &hook.command else {
             return view.term.is_some_and(|(_, leader)| leader == self.caller.id);
         };

@@ -9,11 +9,15 @@
 //! Guard and keeper each adopt all orphans, and each kills them at the deadline. So one of the two may be killed or stopped.
 //! All these processes inherit one lock. While any of them lives, no other guard of the endpoint starts on this machine.
 //!
+//! With `--hook`, a parent of the guard runs the hook calls (`parent`, `hook_calls`).
+//!
 //! What must never become true: a writer that runs past its lease; an acknowledgement while a process of the writer exists.
 
 mod health;
+mod hook_calls;
 pub(crate) mod keeper;
 mod lease;
+mod parent;
 mod process_tree;
 mod program;
 
@@ -22,7 +26,7 @@ use std::io;
 use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_host::SystemClock;
@@ -61,6 +65,12 @@ pub(crate) struct Args {
     /// Grace period before the program is killed; it never outlasts the lease.
     #[arg(long, value_parser = parse_duration, default_value = "5s", value_name = "DURATION")]
     grace: Duration,
+    /// Run this program for the endpoint's calls of hooks of type `guard`.
+    #[arg(long, value_name = "PROGRAM")]
+    hook: Option<PathBuf>,
+    /// Argument for the program in --hook; can be repeated.
+    #[arg(long, value_name = "ARGUMENT", requires = "hook", allow_hyphen_values = true)]
+    hook_arg: Vec<OsString>,
     /// The program and its arguments. It must stay in the foreground.
     #[arg(last = true, required = true, value_name = "COMMAND")]
     command: Vec<OsString>,
@@ -80,8 +90,12 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return Err(Failure::error("cannot guard: this system does not report its uptime"));
     }
     args.command.first().map_or(Ok(()), |program| check_program(Path::new(program)))?;
+    let _lock = match &args.hook {
+        Some(_) if parent::attach()? => None,
+        Some(hook) => return parent::run(args, hook, client).await,
+        None => Some(lock(args)?),
+    };
     process_tree::adopt_orphans()?;
-    let _lock = lock(args)?;
     let lease = Lease::default();
     let health = Health::default();
     let outcome = tokio::select! {
@@ -107,7 +121,7 @@ fn check_program(program: &Path) -> Result<(), Failure> {
         let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
         std::env::split_paths(&path).any(|dir| runs(&dir.join(program)))
     };
-    let problem = || format!("cannot guard {}: it is not an executable file", program.display());
+    let problem = || format!("cannot run {}: it is not an executable file", program.display());
     if is_found { Ok(()) } else { Err(Failure::error(problem())) }
 }
 

@@ -109,6 +109,21 @@ impl Ask {
         }
     }
 
+    /// Creates the right to run an endpoint's hook calls. Errors: the actor is not its workload.
+    pub fn to_run_calls(
+        actor: &Actor,
+        service: &ServiceId,
+        endpoint: &EndpointName,
+    ) -> Result<Self, Rejection> {
+        if actor.kind == ActorKind::Workload {
+            return Self::to_release(actor, service, endpoint);
+        }
+        Err(Rejection::Denied {
+            problem: format!("only workload:{endpoint} can run the hook calls of that endpoint"),
+            next_step: format!("use its certificate (`holdfast ca issue workload {endpoint}`)"),
+        })
+    }
+
     fn of_drill(change: &DrillChange) -> Self {
         match change {
             DrillChange::Start { drill, .. } => Self::new(Verb::Order, "drill", drill),
@@ -184,7 +199,9 @@ impl Ask {
             C::RecordEvents { slo, term: None, .. } => Self::new(Report, "slo", slo),
             C::RegisterLeased(request) => Self::of_service(Report, &request.service),
             C::RenewLease { .. } => Self { verb: Report, on: String::new() },
-            C::ReportHeadroom { service, .. } => Self::of_service(Report, service),
+            C::ReportHeadroom { service, .. } | C::ChangeGuardCall { service, .. } => {
+                Self::of_service(Report, service)
+            }
             // Each service of the run needs a right of its own.
             C::ChangeRun { change: RunChange::Approve, .. } => {
                 Self { verb: Verb::Read, on: String::new() }

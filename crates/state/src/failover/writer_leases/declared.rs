@@ -28,11 +28,15 @@ impl State {
             );
             return refuse("dns.name", problem);
         }
+        let is_guarded = service.failover.exclusive.as_ref().is_some_and(|rules| rules.guarded);
         for (field, name) in service.hooks() {
             let problem = match Hook::named(&self.data.resources, name) {
                 None => format!("there is no hook {name}; declare it first"),
                 Some(hook) if hook.r#type == HookType::Prometheus => {
                     format!("hook {name} only reads a number; name a hook of another type")
+                }
+                Some(hook) if hook.r#type == HookType::Guard && !is_guarded => {
+                    format!("hook {name} runs on guards; set guarded: true, or name another hook")
                 }
                 Some(_) => continue,
             };

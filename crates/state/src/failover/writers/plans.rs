@@ -17,8 +17,9 @@ use crate::{ServiceState, State};
 
 /// Delays the fence of a writer until the running attempt of a cancelled promotion has timed out.
 pub(super) fn delay_fence(writer: &mut Writer, promotion: &Call) {
-    if promotion.claimed_by().is_some() {
-        writer.fence_after = writer.fence_after.max(promotion.due);
+    if promotion.is_claimed() {
+        let end = promotion.deadline.map_or(promotion.due, |end| end.max(promotion.due));
+        writer.fence_after = writer.fence_after.max(end);
     }
 }
 

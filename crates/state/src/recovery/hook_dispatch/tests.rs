@@ -1,5 +1,7 @@
 //! Calls in virtual time: who may claim them, when they are repeated, and how they end.
 
+mod renewable;
+
 use alloc::collections::BTreeMap;
 
 use holdfast_failover::observation::{Extent, Report};

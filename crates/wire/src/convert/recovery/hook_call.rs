@@ -7,10 +7,10 @@ use holdfast_state::recovery::hook_call::{
     Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, EndedCall,
     HookCalls, HookTest,
 };
-use holdfast_types::{AgentId, Epoch, Timestamp};
+use holdfast_types::{AgentId, EndpointName, Epoch, ServiceId, Timestamp};
 
 use crate::convert::Convert;
-use crate::convert::mapping::{Millis, Nested, Raw, Required, Text, message};
+use crate::convert::mapping::{Millis, Narrow, Nested, Raw, Required, Text, message};
 use crate::convert::primitive::{
     enumeration, from_list, from_ms, ms, parse, parse_option, required,
 };
@@ -28,7 +28,13 @@ message!(CallResult => holdfast_v1::CallResult {
     output,
 });
 
-message!(CallSide => holdfast_v1::CallSide { pool: Option<Text>, region: Option<Text>, addresses });
+message!(CallSide => holdfast_v1::CallSide {
+    pool: Option<Text>,
+    region: Option<Text>,
+    addresses,
+    ports: Vec<Narrow>,
+    endpoints: Vec<Text>,
+});
 
 impl Convert for CallOwner {
     type Proto = pb::CallOwner;
@@ -83,12 +89,17 @@ impl Convert for Call {
             due_ms: self.due.0,
             claims: self.claims,
             failures: self.failures,
+            guard: self.guard.as_ref().map(ToString::to_string),
+            at_guard: self.phase == CallPhase::AtGuard,
+            lease_ms: self.lease.map(ms),
+            deadline_ms: self.deadline.map(|deadline| deadline.0),
         }
     }
 
     fn from_proto(proto: pb::OpenCall) -> Result<Self, DecodeError> {
         let phase = match proto.claimed_by {
             Some(agent) => CallPhase::Claimed(AgentId(agent)),
+            None if proto.at_guard => CallPhase::AtGuard,
             None if proto.resting => CallPhase::Resting,
             None => CallPhase::Waiting,
         };
@@ -109,6 +120,9 @@ impl Convert for Call {
             due: Timestamp(proto.due_ms),
             claims: proto.claims,
             failures: proto.failures,
+            guard: parse_option("guard", proto.guard.as_ref())?,
+            lease: proto.lease_ms.map(from_ms),
+            deadline: proto.deadline_ms.map(Timestamp),
         })
     }
 }
@@ -166,18 +180,48 @@ pub(crate) fn change(agent: AgentId, id: CallId, change: &CallChange) -> pb::Cha
         CallChange::Claim { claim } => (*claim, Change::Take(true)),
         CallChange::Report { claim, result } => (*claim, Change::Report(result.to_proto())),
         CallChange::Release { claim } => (*claim, Change::Release(true)),
+        CallChange::ClaimRenewable { claim } => (*claim, Change::TakeRenewable(true)),
+        CallChange::Renew { claim } => (*claim, Change::Renew(true)),
     };
     pb::ChangeCall { agent: agent.0, id: id.0, claim, change: Some(change) }
 }
 
-pub(crate) fn from_change(proto: pb::ChangeCall) -> Result<Command, DecodeError> {
-    let claim = proto.claim;
-    let change = match proto.change.ok_or_else(|| DecodeError::missing("change"))? {
+fn read_change(claim: u32, change: Option<Change>) -> Result<CallChange, DecodeError> {
+    Ok(match change.ok_or_else(|| DecodeError::missing("change"))? {
         Change::Take(_) => CallChange::Claim { claim },
         Change::Report(result) => {
             CallChange::Report { claim, result: required("report", Some(result))? }
         }
         Change::Release(_) => CallChange::Release { claim },
-    };
+        Change::TakeRenewable(_) => CallChange::ClaimRenewable { claim },
+        Change::Renew(_) => CallChange::Renew { claim },
+    })
+}
+
+pub(crate) fn from_change(proto: pb::ChangeCall) -> Result<Command, DecodeError> {
+    let change = read_change(proto.claim, proto.change)?;
     Ok(Command::ChangeCall { agent: AgentId(proto.agent), id: CallId(proto.id), change })
+}
+
+pub(crate) fn guard_change(
+    service: &ServiceId,
+    endpoint: &EndpointName,
+    id: CallId,
+    what: &CallChange,
+) -> pb::ChangeGuardCall {
+    pb::ChangeGuardCall {
+        service: service.to_string(),
+        endpoint: endpoint.to_string(),
+        change: Some(change(AgentId(0), id, what)),
+    }
+}
+
+pub(crate) fn from_guard_change(proto: pb::ChangeGuardCall) -> Result<Command, DecodeError> {
+    let inner = proto.change.ok_or_else(|| DecodeError::missing("change"))?;
+    Ok(Command::ChangeGuardCall {
+        service: parse("service", &proto.service)?,
+        endpoint: parse("endpoint", &proto.endpoint)?,
+        id: CallId(inner.id),
+        change: read_change(inner.claim, inner.change)?,
+    })
 }

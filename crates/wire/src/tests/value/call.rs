@@ -16,17 +16,28 @@ fn result() -> impl Strategy<Value = CallResult> {
 }
 
 pub(super) fn call_command() -> impl Strategy<Value = Command> {
-    let change = prop_oneof![
-        any::<u32>().prop_map(|claim| CallChange::Claim { claim }),
-        (any::<u32>(), result()).prop_map(|(claim, result)| CallChange::Report { claim, result }),
-        any::<u32>().prop_map(|claim| CallChange::Release { claim }),
-    ];
+    let change = || {
+        prop_oneof![
+            any::<u32>().prop_map(|claim| CallChange::Claim { claim }),
+            (any::<u32>(), result())
+                .prop_map(|(claim, result)| CallChange::Report { claim, result }),
+            any::<u32>().prop_map(|claim| CallChange::Release { claim }),
+            any::<u32>().prop_map(|claim| CallChange::ClaimRenewable { claim }),
+            any::<u32>().prop_map(|claim| CallChange::Renew { claim }),
+        ]
+    };
     let pool = || {
         let name = resource_name().prop_map(|name| name.as_str().parse().expect("a label"));
         of(name)
     };
     prop_oneof![
-        (any::<(u64, u64)>(), change).prop_map(|((agent, id), change)| Command::ChangeCall {
+        (service_id(), resource_name(), any::<u64>(), change()).prop_map(
+            |(service, name, id, change)| {
+                let endpoint = name.as_str().parse().expect("a label");
+                Command::ChangeGuardCall { service, endpoint, id: CallId(id), change }
+            }
+        ),
+        (any::<(u64, u64)>(), change()).prop_map(|((agent, id), change)| Command::ChangeCall {
             agent: AgentId(agent),
             id: CallId(id),
             change

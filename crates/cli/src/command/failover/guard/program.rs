@@ -49,6 +49,14 @@ enum End {
     Itself(bool),
 }
 
+/// Keeps a reload or a closed terminal from killing the writer. The handlers outlive their streams.
+pub(super) fn ignore_reloads() -> io::Result<()> {
+    for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
+        drop(signal(kind)?);
+    }
+    Ok(())
+}
+
 /// What the guard waits for.
 struct GuardEvent {
     standing: watch::Receiver<Standing>,
@@ -58,11 +66,7 @@ struct GuardEvent {
 
 impl GuardEvent {
     fn of(lease: &Lease) -> io::Result<Self> {
-        // A reload or a closed terminal must not kill the writer. The handlers outlive their streams.
-        for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()]
-        {
-            drop(signal(kind)?);
-        }
+        ignore_reloads()?;
         let (term, interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         Ok(Self { standing: lease.standing.subscribe(), term, interrupt })
@@ -144,7 +148,9 @@ impl Running {
         let mut command = keeper::command(millis(until), args.signal, &args.command);
         command
             .stdin(OwnedFd::from(theirs))
+            .env_remove(super::parent::VARIABLE)
             .env("HOLDFAST_SERVICE", args.service.to_string())
+            .env("HOLDFAST_GUARD", args.name.as_str())
             .env("HOLDFAST_ROLE", if grant.is_some() { "writer" } else { "standby" })
             .env("HOLDFAST_GENERATION", number(|grant| grant.generation))
             .env("HOLDFAST_EPOCH", number(|grant| grant.epoch));
