@@ -150,17 +150,25 @@ impl<'a> Pipeline<'a> {
     ///
     /// When the pin or preference that chose the serving pool ends, no pool has that claim.
     fn is_incumbent(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+        !self.has_choice_ended(memory) && (memory.is_serving(pool) || self.has_drain_ended(pool))
+    }
+
+    /// Returns `true` if the pin or preference that chose the serving pool has just ended.
+    pub(super) fn has_choice_ended(&self, memory: &Memory<'a>) -> bool {
         let chooses_serving = |record: &Intent| {
             matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
                 && memory.serving.is_some_and(|it| record.selector.covers_pool(&it.name))
         };
-        let before = self.inputs.previous.overrides;
-        let now = self.inputs.overrides;
+        self.inputs.previous.overrides.iter().any(chooses_serving)
+            && !self.inputs.overrides.iter().any(chooses_serving)
+    }
+
+    /// Returns `true` if drains kept a pool below `min_up` until this decision.
+    pub(super) fn has_drain_ended(&self, pool: &Pool) -> bool {
         let is_drained = |records: &[Intent]| {
             !has_min_up(pool, |it| avoidance(records, &pool.name, &it.name).is_none())
         };
-        let is_released = before.iter().any(chooses_serving) && !now.iter().any(chooses_serving);
-        !is_released && (memory.is_serving(pool) || is_drained(before) && !is_drained(now))
+        is_drained(self.inputs.previous.overrides) && !is_drained(self.inputs.overrides)
     }
 
     fn override_rank(&self, pool: &Pool) -> OverrideRank {

@@ -18,6 +18,7 @@ impl<'a> Pipeline<'a> {
     pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
         let previous = self.inputs.previous.answer;
         let mut memory = self.without_unserved_failures(&self.recall(), previous);
+        memory.stays_below_min_up = self.was_below_min_up() && !self.is_redirected(&memory);
         if self.inputs.spec.policy == Policy::Failover {
             memory.home = self.home_pool(&memory);
         }
@@ -55,7 +56,7 @@ impl<'a> Pipeline<'a> {
         Memory {
             home: None,
             serving: self.pool(answer.active.as_ref()),
-            stays_below_min_up: self.stays_below_min_up(),
+            stays_below_min_up: false,
             family_pool: self.pool(stored.family_pool.as_ref()),
             admission: admissions.collect(),
             lowered: stored.lowered.clone(),
@@ -63,17 +64,27 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    /// Returns `true` if the answer was below `min_up` already, and no override opens another pool.
-    fn stays_below_min_up(&self) -> bool {
-        let Previous { answer, overrides, memory, .. } = self.inputs.previous;
+    /// Returns `true` if the answer was below `min_up` already.
+    fn was_below_min_up(&self) -> bool {
+        let Previous { answer, memory, .. } = self.inputs.previous;
         let Some(pool) = self.pool(answer.active.as_ref()) else { return false };
         // An address family that has nothing else keeps its removed endpoints in the answer.
         let counts = |it: &&Served| {
             it.pool == pool.name && memory.admission.get(&it.endpoint) != Some(&Admission::Out)
         };
         answer.served.iter().filter(counts).count() < usize::from(pool.min_up)
-            && overrides.iter().all(|record| self.inputs.overrides.contains(record))
-            && self.records(IntentEffect::Prefer).all(|record| overrides.contains(record))
+    }
+
+    /// Returns `true` if the overrides now choose another pool, or free the only standbys.
+    ///
+    /// Any other change leaves a failover that a gate holds as it is.
+    fn is_redirected(&self, memory: &Memory<'a>) -> bool {
+        let before = self.inputs.previous.overrides;
+        let has_new_target = self.records(IntentEffect::Prefer).any(|it| !before.contains(it));
+        let mut standbys = self.pools.iter().filter(|pool| self.is_up(pool, memory)).peekable();
+        let has_first_standby =
+            standbys.peek().is_some() && standbys.all(|pool| self.has_drain_ended(pool));
+        has_new_target || has_first_standby || self.has_choice_ended(memory)
     }
 
     /// Returns `true` if endpoints are served unchecked, so that a new service resolves at once.
