@@ -15,6 +15,15 @@ fn create(sandbox: &Sandbox, name: &str, zone: &str, healthy: &[(&str, &str)]) {
 }
 
 #[test]
+fn a_service_that_has_left_already_is_not_listed_as_a_move() {
+    let sandbox = &Sandbox::prepared();
+    let _agent = sandbox.start();
+    create(sandbox, "shop", "c.test", &[("eu-1", EU), ("us-1", US)]);
+    ends(sandbox, "override set shop --force-down eu --for 1h --reason dead", 0);
+    prints(sandbox, "region evacuate west --dry-run", 0, &["served from us: shop\n"]);
+}
+
+#[test]
 fn a_service_that_cannot_move_is_a_warning_and_with_wait_an_error() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();

@@ -14,7 +14,7 @@ use core::time::Duration;
 use holdfast_failover::intent::{IntentObstacle, IntentStatus};
 use holdfast_failover::placement::{EVACUATE, pools_in};
 use holdfast_ops::resource::{Direction, RecoveryPlan};
-use holdfast_types::id::{RegionName, RunId, ServiceId};
+use holdfast_types::id::{PoolName, RegionName, RunId, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 
 use super::NEXT_ENTRY;
@@ -193,13 +193,18 @@ impl State {
         if writer.switchover.is_some() || service.switchover_refusal().is_some() {
             turn.task.stage = 1;
         }
+        let is_return = !is_leaving && !turn.undo;
         if turn.task.stage == 0 {
+            // A writer never fails back by itself, so the operator has to know.
+            let home = &turn.target()?.to;
+            if is_return && service.prefers(home) && self.check_up(id, home).is_err() {
+                turn.run.left_out.push(id.clone());
+            }
             return None;
         }
         if writer.refusal.is_empty() {
             return (writer.switchover.is_some() || !writer.published).then_some(Progress::Open);
         }
-        let is_return = !is_leaving && !turn.undo;
         let give_up_at = turn.run.steps[turn.place].began_at + SWITCHOVER_PATIENCE;
         if now >= give_up_at {
             turn.run.left_out.extend(is_return.then(|| id.clone()));
@@ -230,7 +235,16 @@ impl State {
             return state;
         }
         if run.spec.direction == Direction::Back {
-            let refusal = |id: &ServiceId| Some((id.clone(), self.writer_of(id)?.refusal.clone()));
+            let refusal = |id: &ServiceId| {
+                let why = match self.writer_of(id)?.refusal.as_str() {
+                    "" => run
+                        .targets
+                        .contains_key(id)
+                        .then_some("its pool in the region is not up")?,
+                    refusal => refusal,
+                };
+                Some((id.clone(), why.to_string()))
+            };
             let Some(list) = list_of(&run.left_out.iter().filter_map(refusal).collect()) else {
                 return state;
             };
@@ -336,6 +350,13 @@ impl State {
 }
 
 impl ServiceState {
+    /// Returns `true` if a pool comes before the one that serves.
+    fn prefers(&self, pool: &PoolName) -> bool {
+        let priority =
+            |name: &PoolName| Some(self.spec.pools.iter().find(|it| it.name == *name)?.priority);
+        priority(pool) < self.selection.active.as_ref().and_then(priority)
+    }
+
     /// Replaces the pool that a run expected by the one that serves.
     fn correct(&self, target: &mut RunTarget) {
         if let Some(serving) = &self.selection.active {

@@ -258,6 +258,10 @@ impl State {
             match target.filter(|_| !stays) {
                 Some(mut target) => {
                     target.ungraceful = run.ungraceful || self.are_down(id, &target.from);
+                    if is_stored {
+                        let served = &service.selection.served;
+                        target.from.retain(|pool| served.iter().any(|it| it.pool == *pool));
+                    }
                     run.targets.insert(id.clone(), target);
                     moved.push(&*service.spec);
                 }

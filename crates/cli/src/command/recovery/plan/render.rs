@@ -197,7 +197,10 @@ fn moves(services: &[pb::RunService], staying: &BTreeSet<&String>) -> Vec<String
     let mut ways: BTreeMap<String, Vec<&str>> = BTreeMap::new();
     for one in services.iter().filter(|one| !staying.contains(&one.service)) {
         let manner = if one.ungraceful { " (ungraceful)" } else { "" };
-        let way = format!("{} -> {}{manner}", humanize::dash(&one.from.join(",")), one.to);
+        let way = match one.from.as_slice() {
+            [] => format!("served from {}", one.to),
+            from => format!("{} -> {}{manner}", from.join(","), one.to),
+        };
         ways.entry(way).or_default().push(&one.service);
     }
     let more = ways.len().saturating_sub(MOST_NAMED);

@@ -323,6 +323,22 @@ fn a_return_waits_for_its_switchover() {
 }
 
 #[test]
+fn a_return_names_a_writer_whose_home_is_down() {
+    let mut site = running(|_| {});
+    let region = |back| RunOf::Region { region: named("eu"), to: None, back, wave_size: None };
+    site.start(region(false)).expect("possible");
+    site.demotes();
+    site.takes_over("us");
+    site.answer("rejoin", 0);
+    site.see("db", &["eu"], Down);
+
+    site.start(region(true)).expect("possible");
+    site.pass(SECOND);
+    assert_eq!(site.run(2).state, RunState::Failed);
+    assert!(site.run(2).note.ends_with("failback`: db: its pool in the region is not up"));
+}
+
+#[test]
 fn a_dead_writer_gets_no_new_address() {
     let (mut site, mut service) = (running(|_| {}), exclusive(true));
     site.see("db", &["eu"], Down);
