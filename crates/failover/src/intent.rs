@@ -328,7 +328,7 @@ impl IntentOwner {
             Self::Override(id) => format!("holdfast override clear {id}"),
             Self::Failover(_) => format!("holdfast failback {service}"),
             Self::Failback | Self::Plan(_) => format!("holdfast explain {service}"),
-            Self::Evacuation(region) => format!("holdfast region return {region}"),
+            Self::Evacuation(region) => format!("holdfast region return {region} --reason TEXT"),
             Self::Window(name) => format!("holdfast maintenance end {name}"),
             Self::Drill(_) => "holdfast drill list".into(),
             Self::Pause(Some(part)) => format!("holdfast resume {}", part.arguments()),

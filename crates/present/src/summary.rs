@@ -136,7 +136,7 @@ pub fn evacuation(evacuation: &pb::EvacuationSummary) -> String {
         let services = humanize::count(evacuation.remaining as usize, "service");
         text += &format!("; it still serves {services}");
     }
-    format!("{} (holdfast region return {region})", crate::sanitize::shown(&text))
+    format!("{} (holdfast region return {region} --reason TEXT)", crate::sanitize::shown(&text))
 }
 
 /// Returns the pools of a service that evacuations cover.

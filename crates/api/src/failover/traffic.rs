@@ -40,7 +40,9 @@ struct Move {
 impl Move {
     fn read(call: &Call<pb::MoveTrafficRequest>) -> Result<Self, Refusal> {
         let body = &call.body;
-        let goal = body.goal.clone().ok_or_else(|| Refusal::field("goal", "it is missing"))?;
+        let goal = body.goal.clone().filter(|it| it.goal.is_some()).ok_or_else(|| {
+            Refusal::field("goal", "it is missing: set failover, failback, drain or undrain")
+        })?;
         let goal = TrafficGoal::from_proto(goal).map_err(inside("goal"))?;
         if matches!(goal, TrafficGoal::Drain(_)) && body.reason.trim().starts_with(FAILOVER_REASON)
         {

@@ -295,8 +295,11 @@ impl Facts {
         let urgent = clear.clone().filter(|_| is_overridden_down);
         let degraded = self.reasons(("failing_check", "")).find_map(|one| fact(one, "next_step"));
         let probe = probe.or(degraded.map(str::to_owned));
+        let readiness = self.line.summary.as_ref().and_then(|summary| summary.failover.as_ref());
+        let is_ready = readiness.is_none_or(|readiness| readiness.ready);
         urgent.or(advice).or(probe).or(clear).unwrap_or_else(|| match state(&self.line) {
-            "up" => format!("nothing to do; for the full reasoning: {details}"),
+            "up" if is_ready => format!("nothing to do; for the full reasoning: {details}"),
+            "up" => format!("if automatic failover should be ready, remove the cause: {details}"),
             _ => details.to_owned(),
         })
     }

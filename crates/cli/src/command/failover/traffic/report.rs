@@ -69,8 +69,12 @@ fn data(before: &Situation, change: &Description, is_dry_run: bool) -> Value {
 }
 
 fn headline(before: &Situation, after: &Situation, change: &Description) -> String {
-    let (id, is_done) = (&after.spec.id, change.steps.is_empty());
-    let answer = humanize::selection(after.status.selection.as_ref());
+    let id = &after.spec.id;
+    let is_done = change.steps.is_empty();
+    let answer = match after.status.writer.as_ref().filter(|writer| !writer.outage.is_empty()) {
+        Some(writer) => format!("no endpoint accepts writes: {}", writer.outage),
+        None => format!("DNS answers {}", humanize::selection(after.status.selection.as_ref())),
+    };
     let from = |to| before.current().map(|pool| &pool.name).filter(|from| *from != to);
     match &change.goal {
         Goal::Failover(to) | Goal::Failback(to) => match (from(to), &change.goal) {
@@ -84,14 +88,14 @@ fn headline(before: &Situation, after: &Situation, change: &Description) -> Stri
         Goal::Drain(scope) if is_done => {
             format!("{id}: {scope} is already drained; nothing changed.")
         }
-        Goal::Drain(scope) => format!("{id}: {scope} is drained, and DNS answers {answer}."),
+        Goal::Drain(scope) => format!("{id}: {scope} is drained, and {answer}."),
         Goal::Undrain(None) if is_done => format!("{id} has no drain overrides; nothing changed."),
         Goal::Undrain(Some(scope)) if is_done => {
             format!("{id}: {scope} has no drain of its own; nothing changed.")
         }
-        Goal::Undrain(None) => format!("{id}: all drains are cleared, and DNS answers {answer}."),
+        Goal::Undrain(None) => format!("{id}: all drains are cleared, and {answer}."),
         Goal::Undrain(Some(scope)) => {
-            format!("{id}: the drain of {scope} is cleared, and DNS answers {answer}.")
+            format!("{id}: the drain of {scope} is cleared, and {answer}.")
         }
     }
 }
@@ -176,7 +180,8 @@ fn caching(before: &Situation) -> Option<String> {
 fn remaining(now: &Situation, goal: &Goal) -> Vec<String> {
     let Goal::Undrain(scope) = goal else { return Vec::new() };
     let id = &now.spec.id;
-    let (left, covered) = (now.left_by_failover(), scope.iter().flat_map(|it| now.covered(it)));
+    let left = now.left_by_failover();
+    let covered = scope.iter().flat_map(|it| now.covered(it));
     let unhealthy = covered.filter_map(|one| match left.contains(&one) {
         true => Some(format!("a failover still drains {} (holdfast failback {id})", one.name)),
         false => now.problem(one, &[]),

@@ -96,7 +96,7 @@ impl Evacuations {
             } else if is_drained {
                 format!(
                     "service {id}: pool {name} is drained, because region {region} is evacuated; \
-                     to end the evacuation: holdfast region return {region}"
+                     to end the evacuation: holdfast region return {region} --reason TEXT"
                 )
             } else {
                 format!(
