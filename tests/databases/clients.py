@@ -18,11 +18,11 @@ SITES = {address: name[:2] for name, address in (ENDPOINTS | MEMBERS).items()}
 class Connection:
     """PostgreSQL's simple query protocol with trust authentication. It never cancels a commit."""
 
-    def __init__(self, address: str, timeout: float) -> None:
+    def __init__(self, address: str, timeout: float, user: str = "app") -> None:
         self.socket = socket.create_connection((address, 5432), 0.25)
         self.socket.settimeout(timeout)
         self.reader = self.socket.makefile("rb")
-        self.exchange(b"", b"\0\3\0\0user\0postgres\0\0")
+        self.exchange(b"", f"\0\3\0\0user\0{user}\0database\0postgres\0\0".encode())
 
     def close(self) -> None:
         self.reader.close()
@@ -49,19 +49,22 @@ class Connection:
 
 def sql(server: str, statement: str, timeout: float = 30) -> list[str]:
     """Runs a statement at a site's endpoint, or at a Patroni member."""
-    with closing(Connection((ENDPOINTS | MEMBERS)[server], timeout)) as connection:
+    with closing(Connection((ENDPOINTS | MEMBERS)[server], timeout, "postgres")) as connection:
         return connection.query(statement)
 
 
 def resolve() -> str:
-    """The address of db.example.test, from the agent in the site that never fails."""
+    """The address of db.svc.example.com, from the first agent that has one."""
+    query = struct.pack("!6H", 1, 0, 1, 0, 0, 0) + b"\2db\3svc\7example\3com\0\0\1\0\1"
     with socket.socket(type=socket.SOCK_DGRAM) as udp:
-        udp.settimeout(0.5)
-        udp.sendto(struct.pack("!6H", 1, 0, 1, 0, 0, 0) + b"\2db\7example\4test\0\0\1\0\1", (AGENTS["ap"], 53))
-        reply = udp.recv(512)
-    if struct.unpack("!3H", reply[6:12]) != (1, 0, 0):
-        raise Failed("DNS has no address")
-    return socket.inet_ntoa(reply[-4:])
+        udp.settimeout(0.1)
+        for agent in AGENTS.values():
+            udp.sendto(query, (agent, 53))
+        for _ in AGENTS:
+            reply = udp.recv(512)
+            if struct.unpack("!3H", reply[6:12]) == (1, 0, 0):
+                return socket.inet_ntoa(reply[-4:])
+    raise Failed("DNS has no address")
 
 
 class Commit(NamedTuple):
@@ -114,7 +117,15 @@ class Clients:
             new = (commit for commit in self.commits[seen:] if commit.durable and commit.executed > begun)
             return next((commit for commit in new if site in (None, commit.site)), None)
 
-        return until(f"a commit in {site or 'any site'}", found)
+        return until(f"a commit in {site or 'any site'}", found, 150)
+
+    def discard_local_commits(self, site: str, begin: float, end: float) -> int:
+        """Forgets what a site's witness wrote in a period, and returns the number of commits."""
+        local = [commit for commit in self.commits if commit.site == site and not commit.durable]
+        discarded = [commit for commit in local if begin <= commit.executed <= end]
+        for commit in discarded:
+            self.commits.remove(commit)
+        return len(discarded)
 
     def longest_gap(self, since: Commit) -> float:
         times = [commit.acknowledged for commit in self.commits if commit.durable and commit >= since]

@@ -1,8 +1,7 @@
-"""Sites in private network namespaces, with the addresses of the guides, and a Holdfast agent in each."""
+"""Sites in private network namespaces, with the addresses of the guides."""
 
 import ctypes
 import os
-import re
 import shlex
 import shutil
 import signal
@@ -10,10 +9,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
 from pathlib import Path
-from typing import TypeVar
+from typing import Self, TypeVar
 
 T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
@@ -32,6 +31,7 @@ def isolate() -> None:
     """Runs this script again in new namespaces. It reaches no other machine, and no process outlives it."""
     if os.environ.get("DATABASES_ISOLATED"):
         subprocess.run("mount -t tmpfs none /run && mount -t tmpfs none /dev/shm", shell=True, check=True)
+        signal.signal(signal.SIGTERM, signal.default_int_handler)
         return
     programs = max(Path("/usr/lib/postgresql").glob("*/bin"))
     env = {
@@ -39,6 +39,7 @@ def isolate() -> None:
         "PYTHONUNBUFFERED": "1",
         "PATH": f"{programs}:/usr/sbin:/usr/bin:/sbin:/bin",
         "HOLDFAST_BIN": os.path.abspath(os.environ.get("HOLDFAST_BIN", ROOT / "target/debug/holdfast")),
+        "HOLDFAST_PACKAGE": os.environ.get("HOLDFAST_PACKAGE", ""),
     }
     unshare = ["unshare", "--net", "--ipc", "--pid", "--mount-proc", "--kill-child"]
     # The shell stays as process 1, and reaps orphans.
@@ -80,6 +81,8 @@ class Lab:
         self.env = dict(os.environ, PATH=f"{self.dir}:{os.environ['PATH']}", HOME=str(self.dir))
         self.commands: dict[str, str] = {}
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
+        self.repairs = ExitStack()
+        self.cleanup = ExitStack()
         shutil.chown(self.dir, "postgres")
         shutil.copytree(ROOT / "deploy/hooks", self.dir / "hooks")
         self.run("ip link set lo up; ip link add lab up address 02:00:00:00:00:01 type bridge")
@@ -103,12 +106,6 @@ class Lab:
     def write(self, name: str, text: str) -> None:
         (self.dir / name).write_text(text)
 
-    def blocks(self, guide: str, language: str) -> list[str]:
-        """The code blocks of a guide, with the paths of this lab."""
-        text = (ROOT / f"docs/guides/{guide}.md").read_text().replace("\\\n", "")
-        text = re.sub("/usr/share/holdfast|/etc/holdfast|/etc/haproxy|/var/lib/postgresql/15", str(self.dir), text)
-        return re.findall(rf"^```{language}\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-
     def start(self, name: str, command: str = "") -> None:
         """Starts a process, by default with its previous command."""
         self.commands[name] = command or self.commands[name]
@@ -128,18 +125,30 @@ class Lab:
         for victim in victims:
             victim.wait()
 
+    def remove(self, name: str) -> None:
+        """Kills a process that `repair` must not start again."""
+        self.kill(name)
+        del self.commands[name]
+
+    def kill_site(self, site: str) -> None:
+        self.kill(site)
+        # Patroni detaches the servers that it starts. Only this lab's processes are in the namespace.
+        for pid in self.run(f"ip netns pids {site}").split():
+            with suppress(OSError, KeyError):
+                if Path(f"/proc/{pid}").owner() == "postgres":
+                    os.kill(int(pid), signal.SIGKILL)
+
     def cut(self, site: str) -> None:
         self.run(f"ip link set to-{site} nomaster")
+        self.repairs.callback(self.run, f"ip link set to-{site} master lab")
 
     def crash(self, site: str) -> None:
         self.cut(site)
-        self.kill(site)
-        # Patroni detaches the servers that it starts. Only this lab's processes are in the namespace.
-        self.attempt(f"kill -9 $(ip netns pids {site})")
+        self.kill_site(site)
 
     def repair(self) -> None:
-        for site in AGENTS:
-            self.run(f"ip link set to-{site} master lab")
+        """Ends all faults."""
+        self.repairs.close()
         for name in self.commands.keys() - self.processes.keys():
             self.start(name)
 
@@ -151,64 +160,29 @@ class Lab:
             f"HOLDFAST_TIMEOUT_MS=120000 {command}"
         )
 
-    def start_agents(self, hooks: str, manifests: str) -> None:
-        shutil.copy(os.environ["HOLDFAST_BIN"], self.dir / "holdfast")
-        self.run("holdfast ca init --cluster lab --dir pki; holdfast secret new-key seal.key")
-        tls = 'tls = {{ ca = "pki/ca.pem", cert = "pki/{0}.pem", key = "pki/{0}.key" }}\n'.format
-        members = ", ".join(
-            f'{{ name = "{site}", region = "{site}", peer = "{ip}:7443", api = "{ip}:7444" }}'
-            for site, ip in AGENTS.items()
-        )
-        for site, ip in AGENTS.items():
-            self.run(f"holdfast ca issue agent {site} --address {ip} --dir pki")
-            self.write(
-                f"{site}.toml",
-                f'node = {{ name = "{site}", data_dir = "agent-{site}" }}\n'
-                f'listen = {{ peer = "{ip}:7443", api = "{ip}:7444", dns = ["{ip}:53"], http = "{ip}:7480" }}\n'
-                f'cluster = {{ id = "lab", members = [{members}] }}\n'
-                f'secrets = {{ keys = ["file:seal.key"] }}\n{tls(site)}{hooks}',
-            )
-            self.start(f"{site}-agent", f"holdfast agent --config {site}.toml")
-        for kind, name in [("user", "operator"), ("workload", "eu-1"), ("workload", "us-1")]:
-            self.run(f"holdfast ca issue {kind} {name} --dir pki; chown postgres pki pki/{name}.*")
-            self.write(f"{name}.toml", f"endpoints = {[f'{ip}:7444' for ip in reversed(AGENTS.values())]}\n{tls(name)}")
-        self.env["HOLDFAST_CONTEXT"] = "operator.toml"
-        self.write(
-            "db.yaml",
-            "apiVersion: holdfast/v1\nkind: Zone\nmetadata: { name: example.test }\n"
-            f"spec: {{ name_servers: [{{ name: ns.example.test, addresses: [{AGENTS['ap']}] }}] }}\n---\n{manifests}",
-        )
-        until("the manifests to be accepted", lambda: self.run("holdfast apply -f db.yaml --yes"), 60)
+    def report(self) -> str:
+        """What helps to understand a failure."""
+        return self.attempt("tail -n 6 *.log").stdout
 
-    def is_settled(self) -> bool:
-        """All agents are ready, both endpoints are up, and the standby may be promoted."""
-        status = self.run("holdfast status")
-        if not re.search(r"^db .* 2/2 ", status, re.MULTILINE) or "DOWN" in status or "not rejoined" in status:
-            raise Failed(status)
-        for ip in AGENTS.values():
-            self.run(f"curl --fail --max-time 2 http://{ip}:7480/readyz")
-        return True
+    def __enter__(self) -> Self:
+        return self
 
-
-@contextmanager
-def new_lab() -> Iterator[Lab]:
-    """A lab whose directory is kept after a failure."""
-    lab = Lab()
-    try:
-        yield lab
-    except BaseException:
-        print(lab.attempt("tail -n 6 *.log; holdfast status; holdfast events | tee events.txt | tail -n 30").stdout)
-        print(f"logs and data are in {lab.dir}")
-        raise
-    finally:
+    def __exit__(self, failure: type[BaseException] | None, *_: object) -> None:
+        with self.cleanup:
+            if failure:
+                print(f"{self.report()}\nlogs and data are in {self.dir}")
         for site in AGENTS:
-            lab.crash(site)
-            lab.run(f"ip link del to-{site}; ip netns del {site}")
-        lab.run("ip link del lab")
-    shutil.rmtree(lab.dir)
+            self.kill_site(site)
+            self.run(f"ip link del to-{site}; ip netns del {site}")
+        self.run("ip link del lab")
+        if not failure:
+            shutil.rmtree(self.dir)
 
 
-def run_tests(*tests: Callable[[Lab], None]) -> None:
+L = TypeVar("L", bound=Lab)
+
+
+def run_tests(new_lab: type[L], *tests: Callable[[L], None]) -> None:
     """Runs each test in a new lab. Arguments of the script select tests by a part of their name."""
     isolate()
     chosen = [test for test in tests if any(word in test.__name__ for word in sys.argv[1:] or [""])]

@@ -6,10 +6,11 @@ import shutil
 from functools import partial
 
 from clients import sql
-from lab import AGENTS, AS_POSTGRES, ENDPOINTS, MEMBERS, ROOT, Lab, until
+from hosts import Cluster, blocks
+from lab import AGENTS, AS_POSTGRES, ENDPOINTS, MEMBERS, OTHER, ROOT, Lab, until
 
 ACCESS = ["host all all 198.51.100.0/24 trust", "host replication all 198.51.100.0/24 trust"]
-TABLE = "create table if not exists t (key bigint); select 1"
+TABLE = "create role app login; create table t (key bigint); grant insert on t to app; select 1"
 
 
 def for_site(site: str, text: str) -> str:
@@ -20,10 +21,8 @@ def for_site(site: str, text: str) -> str:
 
 def create_primary(lab: Lab) -> None:
     lab.run(f"{AS_POSTGRES} initdb --no-sync --auth=trust --locale=C --wal-segsize=1 eu")
-    lab.write("role.sql", lab.blocks("postgresql", "sql")[0])
-    lab.run(f"{AS_POSTGRES} postgres --single -D eu postgres <role.sql")
     settings = "listen_addresses = '*'\nunix_socket_directories = ''\nshared_buffers = 16MB\n"
-    lab.write("eu/postgresql.conf", settings + lab.blocks("postgresql", "ini")[0])
+    lab.write("eu/postgresql.conf", settings + "wal_keep_size = 1GB\n")
     lab.write("eu/pg_hba.conf", "\n".join(ACCESS))
 
 
@@ -32,22 +31,51 @@ def create_standby(lab: Lab) -> None:
     lab.run(f"{AS_POSTGRES} pg_basebackup --no-sync -c fast --write-recovery-conf -h {ENDPOINTS['eu']} -D us")
 
 
-def start_guard(lab: Lab, site: str, command: str) -> None:
-    lab.start(f"{site}-guard", f"env HOLDFAST_CONTEXT={site}-1.toml {AS_POSTGRES} {for_site(site, command)}")
+def define_service(lab: Cluster, manifests: str, commands: str) -> None:
+    lab.operator.path("/root/db.yaml").write_text(manifests)
+    lab.operator.run(commands)
+    for site in ENDPOINTS:
+        shutil.move(lab.operator.path(f"/root/{site}-1"), lab.hosts[site].path("/etc/holdfast-guard"))
 
 
-def postgresql(lab: Lab, lease: int = 5, tcp_check: bool = False) -> None:
-    manifests = lab.blocks("postgresql", "yaml")[0].replace("lease: 5s", f"lease: {lease}s")
+def follow(lab: Cluster, site: str, commands: str) -> None:
+    """Runs a block with the variables that the guides ask the reader to set."""
+    lab.hosts[site].run(f"ENDPOINT={site}-1 PEER={ENDPOINTS[OTHER[site]]} AGENTS=198.51.100.0/24\n{commands}")
+
+
+def install_postgresql(lab: Cluster, site: str) -> None:
+    """Leaves what `apt install postgresql` does, on a disk of its own. Only the test's clients need no password."""
+    lab.hosts[site].add_disk("/var/lib/postgresql")
+    lab.hosts[site].run("""
+        chown postgres: /var/lib/postgresql
+        rm -rf /etc/postgresql/*
+        pg_createcluster --locale C.UTF-8 15 main -- --no-sync
+        echo 'host all app 198.51.100.0/24 trust' >>/etc/postgresql/15/main/pg_hba.conf
+        echo 'host all postgres 198.51.100.1/32 trust' >>/etc/postgresql/15/main/pg_hba.conf
+        pg_ctlcluster 15 main start
+    """)
+
+
+def postgresql(lab: Cluster, lease: int = 5, tcp_check: bool = False) -> None:
+    roles, configure, clone, define, guard, test, switchover = blocks("postgresql", "sh")
+    manifests = blocks("postgresql", "yaml")[0].replace("lease: 5s", f"lease: {lease}s")
     if tcp_check:
         manifests = re.sub("type: postgres,.*", "type: tcp,", manifests)
-    create_primary(lab)
-    lab.start_agents(lab.blocks("postgresql", "toml")[0], manifests)
-    guard = lab.blocks("postgresql", "sh")[0]
-    start_guard(lab, "eu", guard.replace("/main", "/eu"))
-    create_standby(lab)
-    start_guard(lab, "us", guard.replace("/main", "/us"))
-    until("a synchronous standby", (lab.dir / "us.holdfast/complete").exists)
+    lab.create()
+    for site in ENDPOINTS:
+        install_postgresql(lab, site)
+    follow(lab, "eu", roles)
+    for site in ENDPOINTS:
+        follow(lab, site, configure)
+    sql("eu", TABLE)
+    follow(lab, "us", clone)
+    define_service(lab, manifests, define)
+    for site in ENDPOINTS:
+        follow(lab, site, guard)
     until("a healthy service", lab.is_settled)
+    until("a synchronous standby", lambda: lab.operator.run(test))
+    lab.operator.run(switchover)
+    until("the former primary to rejoin", lab.is_settled)
 
 
 def start_etcd(lab: Lab, sites: list[str]) -> list[str]:
@@ -77,7 +105,7 @@ def start_member(lab: Lab, name: str, etcd: list[str], dynamic: dict[str, object
         "etcd3": {"hosts": etcd},
         "watchdog": {"mode": "off"},
         "restapi": {"listen": api, "connect_address": api, "authentication": login},
-        "bootstrap": {"dcs": dynamic, "initdb": ["no-sync", {"locale": "C"}, {"wal-segsize": "1"}]},
+        "bootstrap": {"dcs": dynamic, "initdb": ["no-sync", {"locale": "C"}]},
         "postgresql": {
             "listen": server,
             "connect_address": server,
@@ -99,24 +127,29 @@ def start_member(lab: Lab, name: str, etcd: list[str], dynamic: dict[str, object
 
 def patroni_sites(lab: Lab, synchronous: bool = True) -> None:
     """Both Patroni clusters and the configuration files, without Holdfast."""
-    common, slot, standby = lab.blocks("patroni", "yml")
+    common, slot, standby = blocks("patroni", "yml")
     for site in ENDPOINTS:
         etcd = start_etcd(lab, [site])
         for name in (f"{site}-a", f"{site}-b"):
             start_member(lab, name, etcd, {}, [for_site(site, common), slot, *([standby] if site == "us" else [])])
-        lab.write(f"{site}.cfg", for_site(site, lab.blocks("patroni", "haproxy")[0]))
+        lab.write(f"{site}.cfg", for_site(site, blocks("patroni", "haproxy")[0]))
     sql("eu-a", TABLE)
-    lab.write("patroni.toml", lab.blocks("patroni", "toml")[0].replace("true", json.dumps(synchronous)))
+    lab.write("patroni.toml", blocks("patroni", "toml")[0].replace("true", json.dumps(synchronous)))
 
 
-def patroni(lab: Lab, synchronous: bool = True) -> None:
+def patroni(lab: Cluster, synchronous: bool = True) -> None:
+    define, guard, attach, switchover = blocks("patroni", "sh")
+    lab.create()
     patroni_sites(lab, synchronous)
-    lab.start_agents(lab.blocks("patroni", "toml")[1], lab.blocks("patroni", "yaml")[0])
-    guard, attach = lab.blocks("patroni", "sh")[:2]
+    define_service(lab, blocks("patroni", "yaml")[0], define)
     for site in ENDPOINTS:
-        start_guard(lab, site, guard.replace("db.cfg", f"{site}.cfg"))
+        shutil.copy(lab.dir / "patroni.toml", lab.hosts[site].path("/root"))
+        shutil.copy(lab.dir / f"{site}.cfg", lab.hosts[site].path("/etc/haproxy/db.cfg"))
+        follow(lab, site, guard)
     until("a healthy service", lab.is_settled)
-    lab.run(attach)
+    follow(lab, "us", attach)
+    lab.operator.run(switchover)
+    until("the former primary site to rejoin", lab.is_settled)
 
 
 def patroni_alone(lab: Lab) -> None:

@@ -1,129 +1,79 @@
 #!/usr/bin/env python3
 """Puts the setup of docs/guides/postgresql.md through faults under writing clients.
 
-The script only causes and ends faults. After each, the database must take writes and regain its standby by itself,
-without a lost commit or a second writer.
+The script only causes and ends faults. The database must take writes and regain its standby by itself, without a lost
+commit, a second writer, or a restart of a healthy primary.
 """
 
 import argparse
-import json
-import os
+import itertools
 import random
-import signal
 import time
+from collections.abc import Iterator
 
 import setups
 from clients import Clients, sql
-from lab import OTHER, Lab, isolate, new_lab, until
+from faults import FAULTS, PRIMARY_IS_HEALTHY
+from hosts import Cluster, choose_package
+from lab import isolate, until
 
 
-def drain(lab: Lab, clients: Clients, writer: str) -> None:
-    override = json.loads(
-        lab.run(f"holdfast override set db --drain pool/{writer} --for 1h --reason test --yes -o json")
-    )
-    clients.await_commit(OTHER[writer])
-    lab.run(f"holdfast override clear {override['id']} --yes")
+def shuffled_rounds() -> Iterator[str]:
+    while True:
+        yield from random.sample(list(FAULTS), len(FAULTS))
 
 
-def switchover(lab: Lab, clients: Clients, writer: str) -> None:
-    lab.run(f"holdfast switchover db --to {OTHER[writer]} --reason test --yes")
-    clients.await_commit(OTHER[writer])
+def await_primary(lab: Cluster, clients: Clients) -> tuple[str, str]:
+    """Waits for a primary with a synchronous standby, and returns its site and start time."""
+
+    def find() -> tuple[str, str] | None:
+        site = clients.await_commit().site
+        started = sql(site, "select pg_postmaster_start_time() from pg_stat_replication where sync_state = 'sync'")
+        return (site, started[0]) if started and lab.is_settled() else None
+
+    return until("the standby to rejoin", find)
 
 
-def crash_writer(lab: Lab, clients: Clients, writer: str) -> None:
-    lab.crash(writer)
-    clients.await_commit(OTHER[writer])
-
-
-def partition_writer(lab: Lab, clients: Clients, writer: str) -> None:
-    lab.cut(writer)
-    clients.await_commit(OTHER[writer])
-    # A second writer needs time to show.
-    time.sleep(2)
-
-
-def crash_standby(lab: Lab, clients: Clients, writer: str) -> None:
-    lab.crash(OTHER[writer])
-    clients.await_commit(writer)
-
-
-def partition_standby(lab: Lab, clients: Clients, writer: str) -> None:
-    lab.cut(OTHER[writer])
-    clients.await_commit(writer)
-
-
-def partition_briefly(lab: Lab, clients: Clients, writer: str) -> None:
-    """Heals around the time at which the lease ends and the failover begins."""
-    lab.cut(writer)
-    time.sleep(random.uniform(3, 9))
+def run_fault(lab: Cluster, clients: Clients, name: str, primary: tuple[str, str]) -> tuple[str, str]:
+    before = clients.await_commit()
+    time.sleep(random.uniform(0, 2))
+    assert await_primary(lab, clients) == primary, "the primary was stopped without a fault"
+    print(f"{time.strftime('%T')} {name:27} {before.site} -> ", end="")
+    FAULTS[name](lab, clients, before.site)
     lab.repair()
-    time.sleep(5)
-
-
-def crash_postmaster(lab: Lab, clients: Clients, writer: str) -> None:
-    os.kill(int((lab.dir / writer / "postmaster.pid").read_text().split()[0]), signal.SIGKILL)
-    time.sleep(5)
-
-
-def crash_both(lab: Lab, clients: Clients, writer: str) -> None:
-    """The detached standby returns first, and must not be promoted."""
-    crash_standby(lab, clients, writer)
-    lab.kill(f"{writer}-guard")
-    withheld = lab.commands.pop(f"{writer}-guard")
-    lab.repair()
-    time.sleep(20)
-    lab.start(f"{writer}-guard", withheld)
-    clients.await_commit(writer)
-
-
-FAULTS = [
-    crash_writer,
-    partition_writer,
-    drain,
-    crash_standby,
-    partition_standby,
-    switchover,
-    partition_briefly,
-    crash_postmaster,
-    crash_both,
-]
+    after = await_primary(lab, clients)
+    writer, _ = after
+    print(f"{writer}, {clients.longest_gap(before):4.1f} s without writes, {clients.check(writer)} commits kept")
+    assert after == primary or FAULTS[name] not in PRIMARY_IS_HEALTHY, "a healthy primary was stopped"
+    witnessed = any(commit > before and not commit.durable for commit in clients.commits)
+    assert witnessed, "the witnesses cannot write, so they would miss a second writer"
+    return after
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--faults", type=int, default=30, help="number of faults (default: 30)")
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="decides their order")
-    parser.add_argument("--tcp-check", action="store_true", help="use a TCP check instead of the postgres check")
+    parser = argparse.ArgumentParser(prog="tests/gameday/run database", description=__doc__)
+    parser.add_argument("names", nargs="*", metavar="FAULT", help=f"run only these, in order: {', '.join(FAULTS)}")
+    parser.add_argument("--faults", type=int, help="number of faults (default: 50, or each named one once)")
+    parser.add_argument("--seed", type=int, default=1, help="decides their order and timing (default: 1)")
+    parser.add_argument("--package", help="Debian package (default: $HOLDFAST_PACKAGE, or one made of $HOLDFAST_BIN)")
+    parser.add_argument("--tcp-check", action="store_true", help="use a TCP check, which detects only some faults")
     args = parser.parse_args()
+    if unknown := set(args.names) - FAULTS.keys():
+        parser.error(f"unknown faults: {', '.join(sorted(unknown))}; --help lists them")
+    choose_package(args.package)
     isolate()
     random.seed(args.seed)
+    count = (len(args.names) or 50) if args.faults is None else args.faults
+    names = itertools.cycle(args.names) if args.names else shuffled_rounds()
     print(f"seed {args.seed}")
-    with new_lab() as lab:
+    with Cluster() as lab:
         setups.postgresql(lab, tcp_check=args.tcp_check)
         clients = Clients()
-        history: list[tuple[object, str]] = []
-        for number in range(1, args.faults + 1):
-            before = clients.await_commit()
-            # A short run has a crash, a partition and a drain. Later, each site gets the fault that it has had least.
-            choices = [FAULTS[number - 1]] if number <= 3 else random.sample(FAULTS, len(FAULTS))
-            counts = [history.count((fault, before.site)) for fault in choices]
-            fault = choices[counts.index(min(counts))]
-            history.append((fault, before.site))
-            print(f"{number:3} {fault.__name__:18} {before.site} -> ", end="")
-            fault(lab, clients, before.site)
-            lab.repair()
-            clients.await_commit()
-            until("the standby to rejoin", lab.is_settled)
-            until(
-                "synchronous replication",
-                lambda: "sync" in sql(clients.await_commit().site, "select sync_state from pg_stat_replication"),
-            )
-            writer = clients.await_commit().site
-            print(
-                f"{writer}, {clients.longest_gap(before):4.1f} s without writes, {clients.check(writer)} commits kept"
-            )
+        primary = await_primary(lab, clients)
+        for name in itertools.islice(names, count):
+            primary = run_fault(lab, clients, name, primary)
         clients.stop()
-    print(f"ok: {args.faults} faults, one writer at a time, no acknowledged commit lost")
+    print(f"ok: {count} faults, one writer at a time, no acknowledged commit lost, no healthy primary stopped")
 
 
 if __name__ == "__main__":

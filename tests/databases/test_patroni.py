@@ -3,13 +3,14 @@
 
 import signal
 
+import faults
 import setups
-import soak
 from clients import Clients, sql
-from lab import AS_POSTGRES, MEMBERS, OTHER, Lab, run_tests, until
+from hosts import Cluster, choose_package
+from lab import AS_POSTGRES, MEMBERS, OTHER, run_tests, until
 
 
-def the_hook_keeps_its_contract(lab: Lab) -> None:
+def the_hook_keeps_its_contract(lab: Cluster) -> None:
     """The test plays guard and agent."""
 
     def proxy(site: str, role: str) -> None:
@@ -58,15 +59,19 @@ def the_hook_keeps_its_contract(lab: Lab) -> None:
     assert sql("us", "select distinct key from t") == ["1"]
 
 
-def await_members(lab: Lab) -> None:
+def await_members(lab: Cluster) -> None:
     until("the standby site to rejoin", lab.is_settled)
     streaming = "select not pg_is_in_recovery() or exists (select from pg_stat_wal_receiver where status = 'streaming')"
     until("all members to follow", lambda: all(sql(name, streaming) == ["t"] for name in MEMBERS))
 
 
-def lose_primary(lab: Lab, clients: Clients, writer: str) -> None:
+def members_by_role(site: str) -> list[str]:
+    return sorted((f"{site}-a", f"{site}-b"), key=lambda name: sql(name, "select pg_is_in_recovery()"))
+
+
+def lose_primary(lab: Cluster, clients: Clients, writer: str) -> None:
     """The proxy survives, and no member of its site may take over."""
-    primary, replica = sorted((f"{writer}-a", f"{writer}-b"), key=lambda name: sql(name, "select pg_is_in_recovery()"))
+    primary, replica = members_by_role(writer)
     lab.write(f"{replica}.d/tags.yml", "tags: { nofailover: true }")
     lab.processes[f"{replica}-patroni"].send_signal(signal.SIGHUP)
     lab.kill(f"{primary}-patroni")
@@ -74,10 +79,11 @@ def lose_primary(lab: Lab, clients: Clients, writer: str) -> None:
     clients.await_commit(OTHER[writer])
 
 
-def synchronous_sites_fail_over_in_both_directions(lab: Lab) -> None:
+def synchronous_sites_fail_over_in_both_directions(lab: Cluster) -> None:
     setups.patroni(lab)
     clients = Clients()
-    for fault in [soak.switchover, soak.partition_writer, soak.crash_writer] * 2 + [soak.crash_standby, lose_primary]:
+    moves = [faults.switchover, faults.partition_writer, faults.crash_writer]
+    for fault in moves * 2 + [faults.crash_standby, lose_primary]:
         before = clients.await_commit()
         fault(lab, clients, before.site)
         lab.repair()
@@ -87,19 +93,21 @@ def synchronous_sites_fail_over_in_both_directions(lab: Lab) -> None:
     clients.stop()
 
 
-def asynchronous_sites_fail_over_and_leave_local_failures_to_patroni(lab: Lab) -> None:
+def asynchronous_sites_fail_over_and_leave_local_failures_to_patroni(lab: Cluster) -> None:
     setups.patroni(lab, synchronous=False)
     clients = Clients()
-    clients.await_commit("eu")
-    lab.kill("eu-a-patroni")
-    lab.run(f"{AS_POSTGRES} pg_ctl stop -D eu-a")
-    assert clients.await_commit().site == "eu"
+    clients.await_commit("us")
+    await_members(lab)
+    primary, _ = members_by_role("us")
+    lab.kill(f"{primary}-patroni")
+    lab.run(f"{AS_POSTGRES} pg_ctl stop -D {primary}")
+    assert clients.await_commit().site == "us"
     lab.repair()
     await_members(lab)
-    soak.drain(lab, clients, "eu")
+    faults.drain(lab, clients, "us")
     await_members(lab)
-    clients.check("us")
-    soak.partition_writer(lab, clients, "us")
+    clients.check("eu")
+    faults.partition_writer(lab, clients, "eu")
     lab.repair()
     await_members(lab)
     clients.check_one_writer()
@@ -107,7 +115,9 @@ def asynchronous_sites_fail_over_and_leave_local_failures_to_patroni(lab: Lab) -
 
 
 if __name__ == "__main__":
+    choose_package()
     run_tests(
+        Cluster,
         the_hook_keeps_its_contract,
         synchronous_sites_fail_over_in_both_directions,
         asynchronous_sites_fail_over_and_leave_local_failures_to_patroni,

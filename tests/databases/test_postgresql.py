@@ -206,6 +206,7 @@ def actions_need_no_free_connection_slot(lab: Lab) -> None:
 
 if __name__ == "__main__":
     run_tests(
+        Lab,
         a_former_primary_restarts_before_it_rejoins,
         a_restart_keeps_the_timeline_and_unlogged_tables,
         colliding_timelines_end_in_a_clone,

@@ -39,6 +39,7 @@ use crate::deployment::Setup;
 /// Injects faults into a cluster with default settings, and checks what its users see.
 #[derive(Debug, Parser)]
 #[command(bin_name = "tests/gameday/run", args_conflicts_with_subcommands = true)]
+#[command(after_help = "For PostgreSQL under faults, see `tests/gameday/run database --help`.")]
 struct Args {
     /// Debian package to install [default: one made of $HOLDFAST_BIN, or of the latest build].
     #[arg(long, global = true, value_name = "FILE")]
