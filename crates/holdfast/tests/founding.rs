@@ -112,6 +112,19 @@ fn a_wiped_first_host_waits_and_still_takes_a_backup() {
 }
 
 #[test]
+fn a_joined_host_reaches_the_members_without_keeping_them_in_its_context() {
+    let sandbox = Sandbox::new();
+    let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));
+    let _first = ns1.set_up("init");
+    refused(&ns2.configure("join --token-file ns1/join.token"), "configured but not running");
+
+    let context = fs::read_to_string(ns2.path("context.toml")).expect("it exists");
+    assert!(context.contains(&format!("endpoints = [\"127.0.0.1:{}\"]", ns2.api)), "{context}");
+    let members = sandbox.run("cluster members --context ns2/context.toml");
+    assert!(members.status.success() && text(&members).contains("ns1"), "{}", text(&members));
+}
+
+#[test]
 fn a_second_cluster_of_the_same_name_reports_the_first() {
     let sandbox = Sandbox::new();
     let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));

@@ -33,7 +33,7 @@ const OPERATOR: [&str; 2] = ["operator.pem", "operator.key"];
 const UNFINISHED: &str = "unfinished";
 /// Content of that file if `keep-offline` is the operator's own copy, which must never be deleted.
 const RESTORING: &str = "`holdfast init --restore` has not finished; repeat it.\n";
-/// The agent writes this once it is in a cluster.
+/// The members' API addresses, for the CLI. The agent keeps them current once it is in a cluster.
 pub(super) const MEMBERS: &str = "tls/members";
 const OWN: [&str; 10] = [
     CONTEXT,
@@ -154,9 +154,7 @@ impl<'a> Files<'a> {
         &self,
         host: &Host,
         authority: Option<&Authority>,
-        others: &[std::net::SocketAddr],
     ) -> Result<(), Failure> {
-        let mut endpoints = vec![host.api.to_string()];
         let [cert, key] = match authority {
             None => [AGENT_CERT, AGENT_KEY],
             Some(authority) => {
@@ -170,11 +168,10 @@ impl<'a> Files<'a> {
                 let issued = authority.issue(&subject, clock::now(), DAYS).map_err(failed)?;
                 self.write(OPERATOR[0], &issued.cert_pem, CERT_MODE)?;
                 self.write(OPERATOR[1], &issued.key_pem, KEY_MODE)?;
-                endpoints.extend(others.iter().map(ToString::to_string));
                 OPERATOR
             }
         };
-        let endpoints = Value::from(endpoints);
+        let endpoints = Value::from(vec![host.api.to_string()]);
         let text = format!(
             "endpoints = {endpoints}\n\n[tls]\nca = \"{CA}\"\ncert = \"{cert}\"\nkey = \"{key}\"\n"
         );

@@ -126,7 +126,7 @@ pub(super) fn install(
     files.write(files::SEALING_KEY, &keys.backup.sealing.file_text(), KEY_MODE)?;
     files.write(files::AGENT_KEY, &agent.key_pem, KEY_MODE)?;
     files.write(files::AGENT_CERT, &agent.cert_pem, CERT_MODE)?;
-    files.write_context(host, Some(&keys.authority), &[])?;
+    files.write_context(host, Some(&keys.authority))?;
 
     let mut config = Table::new();
     set(&mut config, "cluster", "id", keys.authority.cluster());

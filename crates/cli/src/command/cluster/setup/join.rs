@@ -183,7 +183,10 @@ async fn enroll(
     let authority =
         (!grant.ca_key.is_empty()).then(|| Authority::load(&grant.authorities, &grant.ca_key));
     let authority = authority.transpose().map_err(failed)?;
-    files.write_context(&host, authority.as_ref(), &token.addresses)?;
+    files.write_context(&host, authority.as_ref())?;
+    // In the context, these addresses would outlive their hosts.
+    let members = Vec::from_iter(token.addresses.iter().map(ToString::to_string));
+    files.write(files::MEMBERS, &members.join("\n"), CERT_MODE)?;
     if !grant.notes.is_empty() {
         let keys = grant.notes.join(", ");
         note(&format!(
