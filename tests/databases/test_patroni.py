@@ -56,6 +56,7 @@ def the_hook_keeps_its_contract(lab: Cluster) -> None:
     lab.repair()
     until("a cancelled promotion", lambda: lab.run("grep 'pre-promote script failed' eu-?-patroni.log"))
     call("rejoin", "eu", "us", 12)
+    until("the default lag limit", lambda: "lag" not in lab.run(f"curl --fail http://{MEMBERS['eu-a']}:8008/config"))
     assert sql("us", "select distinct key from t") == ["1"]
 
 
