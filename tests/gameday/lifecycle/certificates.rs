@@ -7,6 +7,7 @@ use super::server::Server;
 use super::workload::IDENTITY;
 use super::world::{SECONDS_PER_DAY, World};
 use super::{copy, wait_for};
+use crate::parallel;
 
 const AGENT_CERT: &str = "/etc/holdfast/tls/agent.pem";
 const CA: &str = "/etc/holdfast/ca.pem";
@@ -98,9 +99,9 @@ pub(super) fn expire(world: &mut World) -> Result<()> {
 }
 
 fn stop_agents_for(world: &mut World, days: u64) -> Result<()> {
-    world.agents.iter().try_for_each(|agent| agent.sh("systemctl stop holdfast").map(drop))?;
+    parallel::map(&world.agents, |agent| agent.sh("systemctl stop holdfast"))?;
     world.advance_clocks(days)?;
-    world.agents.iter().try_for_each(|agent| agent.sh("systemctl start holdfast").map(drop))?;
+    parallel::map(&world.agents, |agent| agent.sh("systemctl start holdfast"))?;
     for name in world.workload.dns_names("shop") {
         wait_for("the last answer", || world.workload.site_of(&name))?;
     }

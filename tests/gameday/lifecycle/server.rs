@@ -11,6 +11,7 @@ use holdfast_tests::booted::Booted;
 use holdfast_tests::lab::Host;
 use holdfast_tests::process::run;
 use holdfast_tests::workspace;
+use tokio::time::Instant;
 
 use super::copy;
 
@@ -70,11 +71,14 @@ impl Server {
     pub(super) fn sh(&self, script: &str) -> Result<String> {
         let mut command = self.machine.command("bash");
         command.args(["-euo", "pipefail", "-c"]).arg(format!("exec 2>&1\n{script}"));
+        let started = Instant::now();
         let output = run(&mut command)?;
         let prompt = format!("{}# {}", self.name, script.trim());
         let transcript = self.logs.join("commands.log");
         let mut transcript = File::options().create(true).append(true).open(transcript)?;
-        writeln!(transcript, "{prompt}\n{}", output.stdout)?;
+        let result = format!("[exit {} after {:.1?}]", output.code, started.elapsed());
+        // One write, because hosts run commands at the same time.
+        transcript.write_all(format!("{prompt}\n{}{result}\n\n", output.stdout).as_bytes())?;
         output.ok().context(prompt)
     }
 

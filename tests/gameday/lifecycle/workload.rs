@@ -11,6 +11,7 @@ use holdfast_tests::site::Site;
 use super::delegation::resolve;
 use super::server::{Image, Server, address};
 use super::{copy, wait_for};
+use crate::parallel;
 
 /// The directory of a site's certificate and context.
 pub(super) const IDENTITY: &str = "/etc/guard";
@@ -138,7 +139,7 @@ impl Workload {
     }
 
     pub(super) fn writers(&self) -> Result<Vec<Writer>> {
-        self.groups.iter().map(|group| self.writer(group)).collect()
+        parallel::map(&self.groups, |group| self.writer(group))
     }
 
     pub(super) fn site_of(&self, name: &str) -> Result<usize> {

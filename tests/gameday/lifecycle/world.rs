@@ -17,6 +17,7 @@ use super::delegation::{Delegation, resolve};
 use super::server::{Image, Server, address};
 use super::workload::{Group, Workload};
 use super::{copy, wait_for};
+use crate::parallel;
 
 pub(super) const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 pub(super) const ZONE: &str = "svc.example.com";
@@ -150,7 +151,7 @@ impl World {
 
     /// Waits until every host is ready in its groups, and votes in that of its region.
     pub(super) fn await_members(&self) -> Result<()> {
-        for group in &self.workload.groups {
+        parallel::map(&self.workload.groups, |group| {
             let name = group.name;
             wait_for(&format!("the members of {name}"), || {
                 let status =
@@ -160,8 +161,8 @@ impl World {
                 let may_have_learners = self.has_regions && name == "global";
                 ensure!(may_have_learners || self.learners(name)?.is_empty(), "{status}");
                 Ok(())
-            })?;
-        }
+            })
+        })?;
         Ok(())
     }
 
