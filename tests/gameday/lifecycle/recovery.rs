@@ -58,6 +58,13 @@ pub(super) fn lose_quorum(world: &mut World) -> Result<()> {
         ensure!(advice.contains("has the newest log"), "{advice}");
         Ok(())
     })?;
+    if let Some(intact) = world.workload.groups.get(1) {
+        wait_for("the status of the region that has a quorum", || {
+            let status = operator.sh("holdfast status")?;
+            ensure!(status.contains(&intact.service("shop")), "{status}");
+            Ok(())
+        })?;
+    }
     override_offline(world)?;
     operator.follow(&recover, &[CLUSTER])?;
     if world.has_regions {
