@@ -130,11 +130,28 @@ def postgres_names_the_cause_of_a_failure(servers: Servers) -> None:
     ]:
         servers.run(f"pg 7001 '{statement}'")
         servers.finds(7001, POSTGRES, expected)
-    servers.run("pg_set 7001 synchronous_standby_names absent")
-    servers.finds(7001, POSTGRES, "fail.*awaits_standby")
+    servers.run("pg_set 7001 synchronous_standby_names '*'; pg 7001 'CREATE TABLE t ()'")
+    servers.send(7002, signal.SIGSTOP)
+    servers.start(1, "pg 7001 'DROP TABLE t'")
+    servers.finds(7001, POSTGRES, "fail.*awaits_standby.*does not acknowledge")
+    servers.kill(7002)
+    servers.finds(7001, POSTGRES, "fail.*awaits_standby.*0 of 1")
     servers.start(0, "for _ in {1..10}; do pg 7001 'SELECT pg_sleep(100)' & done; wait")
     servers.finds(7001, POSTGRES, "fail.*overloaded")
     servers.run("umount --lazy 7001 7002")
+
+
+def postgres_fails_while_a_wal_write_hangs(servers: Servers) -> None:
+    """A session holds the lock for WAL writes during its commit_delay, so stopping it blocks all commits."""
+    servers.serve("pg", 7001)
+    servers.watch(POSTGRES, 7001)
+    servers.reads_from(1)
+    servers.run("pg_set 7001 commit_delay 100000; pg_set 7001 commit_siblings 0; pg 7001 'CREATE TABLE t (i int)'")
+    servers.start(0, "for _ in 1 2; do yes 'INSERT INTO t VALUES (1);' | pg_session 7001 & done; wait")
+    assert "unwritable" not in servers.run("sleep 10; holdfast explain db -o json"), "slow commits still advance"
+    sessions = servers.run("""pg 7001 "SELECT pid FROM pg_stat_activity WHERE query LIKE 'INSERT%'" """).split()
+    servers.run(f"kill -STOP {' '.join(sessions)}")
+    servers.shows("holdfast explain db -o json", "does not complete a WAL write")
 
 
 def pgbouncer_fails_only_without_its_server_or_free_slots(servers: Servers) -> None:
@@ -242,8 +259,9 @@ def redis_names_the_cause_of_a_failure(servers: Servers) -> None:
     servers.serve("redis", 7001, f"--tls-port 7002 {files}")
     for keys in ("", ", client_cert_file: client.pem, client_key_file: client.key"):
         servers.finds(7002, f"{REDIS}, tls: {{ verify: false{keys} }}", "abstain.*client certificate")
-    servers.run("ip addr replace 192.0.2.100/32 dev lo")
-    servers.finds(7001, f"{REDIS}, address: 192.0.2.100", "abstain.*DENIED")
+    servers.declare(REDIS, 7001)
+    servers.run("ip addr replace 192.0.2.100/32 dev lo; sed -i s/127.0.0.1/192.0.2.100/ db.yaml")
+    servers.shows("probe", "abstain.*DENIED")
     for settings, expected in [
         ("maxmemory 1", "fail.*unwritable.*maxmemory"),
         ("maxmemory-policy volatile-lru", "fail.*unwritable.*maxmemory"),
@@ -313,6 +331,7 @@ def main() -> None:
     tests = [
         postgres_cascade_is_measured_against_the_primary,
         postgres_names_the_cause_of_a_failure,
+        postgres_fails_while_a_wal_write_hangs,
         pgbouncer_fails_only_without_its_server_or_free_slots,
         galera_node_serves_only_in_the_primary_component,
         mariadb_cascade_is_measured_against_the_primary,

@@ -36,7 +36,8 @@ TOML
 agent_check() { { echo "test db/endpoint/$1" >&3 && cat <&3; } 3<>/dev/tcp/127.0.0.1/7491; }
 haproxy_serve() { exec haproxy -W -db -f haproxy.cfg; }
 
-pg() { psql -XAtqw -h 127.0.0.1 -p "$1" -U postgres -c "$2"; }
+pg_session() { psql -XAtqw -h 127.0.0.1 -U postgres -p "$@"; }
+pg() { pg_session "$1" -c "$2"; }
 pg_set() { pg "$1" "ALTER SYSTEM SET $2 = '$3'" && pg "$1" 'SELECT pg_reload_conf()'; }
 # pg_serve PORT [UPSTREAM_PORT]
 pg_serve() {
@@ -48,7 +49,7 @@ pg_serve() {
     until pg "$2" 'SELECT 1'; do sleep 0.2; done
     "${as_postgres[@]}" pg_basebackup -h 127.0.0.1 -p "$2" -D "$1" --no-sync --checkpoint=fast --write-recovery-conf
   fi
-  exec "${as_postgres[@]}" postgres -F -D "$1" -h 127.0.0.1 -p "$1" -k '' --shared_buffers=8MB --max_connections=10
+  exec "${as_postgres[@]}" postgres -D "$1" -h 127.0.0.1 -p "$1" -k '' --shared_buffers=8MB --max_connections=10
 }
 # pgbouncer_serve PORT AUTH_TYPE POOL_MODE
 pgbouncer_serve() {

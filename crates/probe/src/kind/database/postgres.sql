@@ -9,7 +9,11 @@ SELECT concat_ws('|',
       ELSE greatest(0, 1000 * extract(epoch FROM now() - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())))
     END::bigint::text FROM pg_stat_wal_receiver WHERE status = 'streaming'), ''),
   -- A standby that hangs still counts as connected, but sessions wait for it.
-  EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '5 s'),
+  EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '5 s')
+    -- If the standbys acknowledge promptly, the statement has merely run long. PostgreSQL 11 has no reply_time.
+    AND (SELECT bool_and((greatest(flush_lag, replay_lag) < '1 s'
+        AND abs(extract(epoch FROM now() - (to_jsonb(standby) ->> 'reply_time')::timestamptz)) < 1) IS TRUE)
+      FROM pg_stat_replication standby WHERE sync_state IN ('sync', 'quorum')) IS NOT TRUE,
   (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')),
   CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN ''
     ELSE current_setting('synchronous_standby_names') END);
