@@ -204,6 +204,20 @@ def actions_need_no_free_connection_slot(lab: Lab) -> None:
     pair.call("rejoin", "us", "eu")
 
 
+def a_former_primary_rejoins_a_primary_whose_disk_is_full(lab: Lab) -> None:
+    pair = Pair(lab)
+    pair.stop("us")
+    lab.run("mkdir small; mount -t tmpfs -o size=96m none small; mv us us.holdfast small; ln -s small/us us")
+    try:
+        pair.start("us")
+        pair.diverge()
+        lab.attempt("cat /dev/zero >small/filler")
+        pair.rejoins("eu", by_clone=False)
+        assert "PANIC" not in (lab.dir / "us-server.log").read_text()
+    finally:
+        lab.run("umount --lazy small")
+
+
 if __name__ == "__main__":
     run_tests(
         Lab,
@@ -219,4 +233,5 @@ if __name__ == "__main__":
         a_call_for_another_server_changes_nothing,
         lag_is_not_zero_once_the_primary_commits_alone,
         actions_need_no_free_connection_slot,
+        a_former_primary_rejoins_a_primary_whose_disk_is_full,
     )
