@@ -21,6 +21,8 @@ use crate::failure::Failure;
 const MARGIN: u32 = 10;
 /// The pause after a request that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
+/// Most time by which a renewal precedes its due time, as a reserve for retries after an election.
+const MAX_HEAD_START: Duration = Duration::from_millis(750);
 /// The least time between renewals, and the least before a watch is opened again or moves to another agent.
 const LEAST_PAUSE: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 
@@ -75,6 +77,11 @@ impl Standing {
     }
 }
 
+/// Returns the time between two renewals, given the longest that the cluster allows.
+fn renewal_period(longest: Duration) -> Duration {
+    longest - MAX_HEAD_START.min(longest / 2)
+}
+
 /// What the requests and the program share.
 #[derive(Debug, Default)]
 pub(super) struct Lease {
@@ -105,7 +112,8 @@ impl Lease {
 
     /// Renews and acknowledges without end. Returns a refusal that comes before any answer: a name or a right is wrong.
     pub(super) async fn renew(&self, args: &Args, mut client: Client) -> Failure {
-        let (mut was_answered, mut told) = (false, String::new());
+        let mut was_answered = false;
+        let mut told = String::new();
         loop {
             let begun = Instant::now();
             let pause = match self.exchange(args, &client).await {
@@ -116,7 +124,7 @@ impl Lease {
                     was_answered = true;
                     client.hurry(every);
                     // The lease has run since the request, and a far agent answers late.
-                    every.saturating_sub(begun.elapsed()).max(LEAST_PAUSE.0)
+                    renewal_period(every).saturating_sub(begun.elapsed()).max(LEAST_PAUSE.0)
                 }
                 Err(failure) if !was_answered && failure.exit() != Exit::Unavailable => {
                     return failure;
@@ -246,6 +254,14 @@ mod tests {
         assert_eq!([108, 109].map(|now| epoch_at(&lease, now)), [Some(7), None]);
         answer(&lease, 200, Active, (1, 7));
         assert_eq!(epoch_at(&lease, 201), Some(7), "a lease that ran out can be renewed");
+    }
+
+    #[test]
+    fn the_shortest_lease_across_regions_outlasts_an_election_and_its_retries() {
+        use holdfast_failover::writer_lease::{held_for, renew_every};
+        let hold = held_for(second(5));
+        let left = hold - hold / MARGIN - renewal_period(renew_every(second(5)));
+        assert!(left >= second(3) + 4 * RETRY_AFTER, "{left:?}");
     }
 
     #[test]
