@@ -3,8 +3,8 @@
 //! Source: the safety page, "from sample to verdict". The check has two halves. A verdict of up or
 //! down must follow from its recorded opinions, counted without the code of `quorum`. An automatic
 //! move must follow such a verdict: a departure from something down or ejected, a return to something
-//! up, and never a move to something down. A database that is only overloaded can still become the
-//! writer, and a writer that its diagnosis keeps can return.
+//! up, and never a move to something down. A database that is only overloaded can still replace a
+//! failed writer, and a writer that its diagnosis keeps can return.
 //!
 //! Opinions are not counted again if their rule may have changed since. That happens by a
 //! declaration, an agent that came or went, or a newer logic version. A heartbeat check has no
@@ -209,8 +209,14 @@ fn is_fit_writer(view: &View, service: &ServiceId, name: &EndpointName) -> bool 
         2 * failures().filter(|it| it.kind == FailureKind::Overloaded).count()
             >= failures().count().max(1)
     });
-    writer.endpoint.endpoint == *name && writer.is_kept()
-        || status.spec.switchover().is_some() && is_overloaded && !lacks_heartbeat
+    if writer.endpoint.endpoint == *name && writer.is_kept() {
+        return true;
+    }
+    let is_writer_up = status
+        .endpoints
+        .iter()
+        .any(|one| one.endpoint == writer.endpoint.endpoint && one.verdict == Verdict::Up);
+    status.spec.switchover().is_some() && !is_writer_up && is_overloaded && !lacks_heartbeat
 }
 
 /// Observers of one region, with their opinions.
