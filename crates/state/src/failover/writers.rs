@@ -141,10 +141,7 @@ impl Pass<'_, '_> {
 
     /// Compares an endpoint's fresh verdict, as the diagnosis has corrected it.
     fn is(&self, name: &EndpointName, verdict: Verdict) -> bool {
-        match self.state.fresh_verdict(&self.service, name) {
-            Verdict::Down if self.is_excused(name) => verdict == Verdict::Up,
-            fresh => fresh == verdict,
-        }
+        self.state.diagnosed_verdict(&self.service, &self.writer, name) == verdict
     }
 
     fn is_writer_down(&self) -> bool {

@@ -6,6 +6,7 @@ use alloc::string::ToString;
 use holdfast_failover::writer::LAG;
 use holdfast_ops::resource::{Hook, HookType};
 use holdfast_types::id::{AgentId, EndpointName, PoolName, ServiceId};
+use holdfast_types::time::Timestamp;
 use holdfast_types::time::for_certain;
 
 use crate::State;
@@ -74,6 +75,8 @@ impl State {
             || call.phase == CallPhase::AtGuard && call.claims < MOST_CLAIMS;
         let is_next = |claim: u32| is_free && call.claims.checked_add(1) == Some(claim);
         let lease_end = call.lease.map(|lease| self.data.at + for_certain(lease));
+        // Only a claim with both a deadline and a lease is renewable.
+        let renewed_until = |deadline: Option<Timestamp>| Some(deadline?.min(lease_end?));
         match change {
             CallChange::Claim { claim } | CallChange::ClaimRenewable { claim }
                 if is_next(*claim) =>
@@ -85,11 +88,11 @@ impl State {
                 }
                 let end = self.data.at + for_certain(call.timeout) + REPORT_WITHIN;
                 let deadline = matches!(change, CallChange::ClaimRenewable { .. }).then_some(end);
-                let due = deadline.min(lease_end).unwrap_or(end);
+                let due = renewed_until(deadline).unwrap_or(end);
                 self.put_call(Call { phase, due, deadline, claims: *claim, ..Call::clone(call) });
             }
             CallChange::Renew { claim } if has(*claim) => {
-                let due = call.deadline.min(lease_end).map_or(call.due, |end| end.max(call.due));
+                let due = renewed_until(call.deadline).map_or(call.due, |end| end.max(call.due));
                 self.put_call(Call { due, ..Call::clone(call) });
             }
             CallChange::Report { claim, result } if has(*claim) => {

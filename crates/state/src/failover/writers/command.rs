@@ -147,10 +147,7 @@ impl State {
             );
         }
         let moves = !writer.unknown && endpoint.name != writer.endpoint.endpoint;
-        if moves
-            && self.fresh_verdict(service, &endpoint.name) == Verdict::Down
-            && !self.is_busy_standby(service, &endpoint.name)
-        {
+        if moves && self.diagnosed_verdict(service, writer, &endpoint.name) == Verdict::Down {
             let problem = format!("{} is down", endpoint.name);
             let problem = self.with_missing_heartbeat(problem, service, &endpoint.name);
             return refused(problem, format!("holdfast explain {id}"));
@@ -186,7 +183,7 @@ impl State {
                 format!("holdfast explain {id}"),
             );
         }
-        if self.fresh_verdict(service, to) != Verdict::Up && !self.is_busy_standby(service, to) {
+        if !self.can_take_over(service, writer, to) {
             let problem = self.with_missing_heartbeat(format!("{to} is not up"), service, to);
             return refused(problem, format!("holdfast explain {id}"));
         }

@@ -13,11 +13,12 @@ use holdfast_failover::diagnosis::{
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::writer::{Writer, WriterAction, WriterState};
+use holdfast_ops::resource::{Hook, HookType};
 use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::WRITER_DIAGNOSIS;
 use holdfast_types::spec::Mode;
 
-use super::Pass;
+use super::{Pass, Promoter};
 use crate::failover::verdicts::{counted_region, is_heartbeat};
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::CallStatus;
@@ -37,9 +38,39 @@ impl State {
         excused.unwrap_or_default()
     }
 
-    /// Returns `true` if a standby is only overloaded. It keeps replicating, and can take over.
-    pub(super) fn is_busy_standby(&self, service: &ServiceState, name: &EndpointName) -> bool {
-        service.writer.as_ref().is_some_and(|writer| writer.standbys.contains_key(name))
+    /// Returns an endpoint's fresh verdict, but `Up` if it is down and still fit for its role.
+    pub(super) fn diagnosed_verdict(
+        &self,
+        service: &ServiceState,
+        writer: &Writer,
+        name: &EndpointName,
+    ) -> Verdict {
+        match self.fresh_verdict(service, name) {
+            Verdict::Down if self.fits_role(service, writer, name) => Verdict::Up,
+            fresh => fresh,
+        }
+    }
+
+    /// Returns `true` if an endpoint is up, or is overloaded while the writer has to be replaced.
+    pub(super) fn can_take_over(
+        &self,
+        service: &ServiceState,
+        writer: &Writer,
+        name: &EndpointName,
+    ) -> bool {
+        let verdict = match self.diagnosed_verdict(service, writer, &writer.endpoint.endpoint) {
+            Verdict::Down => self.diagnosed_verdict(service, writer, name),
+            _ => self.fresh_verdict(service, name),
+        };
+        verdict == Verdict::Up
+    }
+
+    /// Returns `true` for a writer that is kept, and for an overloaded standby, which still replicates.
+    fn fits_role(&self, service: &ServiceState, writer: &Writer, name: &EndpointName) -> bool {
+        if *name == writer.endpoint.endpoint {
+            return writer.is_kept();
+        }
+        writer.standbys.contains_key(name)
             && self.symptom_of(service, name) == Some(Symptom::Overloaded)
     }
 
@@ -129,18 +160,30 @@ impl Pass<'_, '_> {
         self.writer.diagnosis.filter(|_| verdict == Verdict::Down)
     }
 
-    /// Returns `true` if an endpoint is down, but still fit for its role.
-    pub(super) fn is_excused(&self, name: &EndpointName) -> bool {
-        if *name == self.writer.endpoint.endpoint {
-            return self.writer.is_kept();
-        }
-        self.state.is_busy_standby(&self.service, name)
+    /// Returns `true` if an endpoint is down, but may be selected.
+    fn is_excused(&self, name: &EndpointName) -> bool {
+        let is_chosen = *name == self.writer.endpoint.endpoint || name == self.writer.selected();
+        self.state.fits_role(&self.service, &self.writer, name)
+            && (is_chosen || self.can_take_over(name))
+    }
+
+    pub(super) fn can_take_over(&self, name: &EndpointName) -> bool {
+        self.state.can_take_over(&self.service, &self.writer, name)
+    }
+
+    /// Returns `true` if the hook's test commit would say something about a symptom.
+    fn can_test(&self, symptom: Symptom) -> bool {
+        let Promoter::Hook(rules) = &self.promoter else { return false };
+        let hook = Hook::named(&self.state.data.resources, &rules.hook);
+        // A guard commits locally, even on a server that no client can reach.
+        symptom.names_cause() || hook.is_some_and(|hook| hook.r#type != HookType::Guard)
     }
 
     /// Asks the hook for a test commit, if the diagnosis needs one.
     pub(super) fn test_commit(&mut self) {
-        let may_call = self.has_hook() && self.service.spec.failover.mode != Mode::Observe;
-        match self.fresh_diagnosis().filter(|it| may_call && it.needs_test()) {
+        let may_call = self.service.spec.failover.mode != Mode::Observe;
+        let diagnosis = self.fresh_diagnosis().filter(|it| may_call && it.needs_test());
+        match diagnosis.filter(|it| self.can_test(it.symptom)) {
             None => self.cancel_if(|action| action == WriterAction::TestCommit),
             Some(diagnosis) => {
                 if !self.waits_until(diagnosis.next_test_at) {

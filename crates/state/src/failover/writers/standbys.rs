@@ -86,10 +86,11 @@ impl Pass<'_, '_> {
     fn retry_detach(&mut self, names: &[EndpointName]) {
         for name in names {
             let retry = self.writer.standbys.get(name).and_then(|it| it.retry.as_ref());
-            let is_turn = retry.is_none_or(|it| {
-                it.action == Action::Detach || it.attempts >= TRIES || it.at < self.at
+            // A detach would mark the standby as behind, so `lag` and `rejoin` get their tries first.
+            let awaits_other_retry = retry.is_some_and(|it| {
+                it.action != Action::Detach && it.attempts < TRIES && it.at >= self.at
             });
-            if is_turn || self.is(name, Verdict::Down) {
+            if !awaits_other_retry || self.is(name, Verdict::Down) {
                 self.call(Action::Detach, name);
             }
         }

@@ -135,7 +135,7 @@ impl Pass<'_, '_> {
             self.recall_detach();
         }
         let standby = self.writer.standbys.get(to).cloned().unwrap_or_default();
-        if !self.is(to, Verdict::Up) {
+        if !self.can_take_over(to) {
             return self.refuse(format!("{to} is not up"));
         }
         if !is_urgent
@@ -167,7 +167,7 @@ impl Pass<'_, '_> {
         let is_open = |it: &Switchover| it.to == *to && it.phase == Phase::Check;
         if self.writer.switchover.as_ref().is_some_and(is_open)
             && !self.writer.is_behind(to)
-            && self.is(to, Verdict::Up)
+            && self.can_take_over(to)
         {
             let is_ungraceful = self
                 .placing_run()

@@ -6,7 +6,7 @@ use holdfast_failover::sample::FailureKind::{
 };
 use holdfast_types::spec::{AllDown, CheckKind, HeartbeatCheck};
 
-use super::switchovers::{exclusive, running};
+use super::switchovers::{drain, exclusive, running};
 use super::*;
 use crate::analysis::advice::advice;
 use crate::analysis::explain::explain;
@@ -123,10 +123,45 @@ fn an_overloaded_writer_pages_and_stays_until_it_dies() {
 fn an_overloaded_writer_is_demoted_cleanly_on_request() {
     let mut site = running(|_| {});
     site.fails("eu", Overloaded);
-    site.fails("us", Overloaded);
     site.switchover("us", false).expect("possible");
     site.answer("lag", 0);
     site.answer("demote", 0);
+}
+
+#[test]
+fn only_force_moves_a_healthy_writer_to_an_overloaded_standby() {
+    let mut site = running(|_| {});
+    site.switchover("us", false).expect("possible");
+    site.fails("us", Overloaded);
+    site.answer("lag", 0);
+    site.stays_idle(SECOND);
+    site.switchover("us", false).expect_err("it refuses clients");
+    site.switchover("us", true).expect("possible");
+}
+
+#[test]
+fn a_drain_waits_for_an_overloaded_standby() {
+    let mut site = running(|_| {});
+    site.fails("us", Overloaded);
+    site.override_db(drain("eu")).expect("possible");
+    site.stays_idle(MINUTE);
+    assert_eq!(site.published(), "eu");
+    site.see("db", &["us"], Up);
+    site.answer("lag", 0);
+}
+
+#[test]
+fn a_guard_makes_no_test_commit_for_a_writer_that_times_out() {
+    let mut site = running(|_| {});
+    site.fails("eu", Timeout);
+    site.replaces("eu", "us");
+    site.declare(ResourceKind::Hook, "pg", json!({ "type": "guard" })).expect("possible");
+    site.fails("us", Timeout);
+    for _ in 0..29 {
+        site.stays_idle(SECOND);
+    }
+    site.pass(SECOND);
+    assert_eq!(site.calls()[0].action, "lag");
 }
 
 #[test]
