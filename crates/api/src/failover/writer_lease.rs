@@ -11,7 +11,7 @@ use futures_util::stream::BoxStream;
 use holdfast_failover::writer_lease::{LeaseHolder, held_for, renew_every, shortest_lease};
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
-use holdfast_state::{Command, Rejection, View};
+use holdfast_state::{Actor, Command, Rejection, View};
 use holdfast_types::spec::{Service, SpecError};
 use holdfast_types::time::{millis, spelled};
 use holdfast_types::{EndpointName, Epoch, ServiceId};
@@ -66,6 +66,13 @@ struct LeaseRequester {
 impl LeaseRequester {
     fn named(service: &str, endpoint: &str) -> Result<Self, Refusal> {
         Ok(Self { service: service_id(service)?, endpoint: named("endpoint", endpoint)? })
+    }
+
+    fn authorize(&self, actor: &Actor, view: &View) -> Result<(), Rejection> {
+        // Whoever holds a lease must be able to give it back.
+        let release = Ask::to_release(actor, &self.service, &self.endpoint)?;
+        view.rights.require(actor, &Ask::new(Verb::Report, "service", &self.service))?;
+        view.rights.require(actor, &release).map(drop)
     }
 
     /// Reads through a quorum, and has the leader record that as this endpoint's renewal.
@@ -161,15 +168,15 @@ impl AuthorizationService for Leases {
     ) -> Result<Response<pb::RenewAuthorizationResponse>, Status> {
         let call = Call::of(request)?;
         let asker = LeaseRequester::named(&call.body.service, &call.body.endpoint)?;
-        let view = asker.renew(&self.0, call.within).await?;
         let actor = &call.caller.actor;
-        // Whoever holds a lease must be able to give it back.
-        let release = Ask::to_release(actor, &asker.service, &asker.endpoint);
-        let report = Ask::new(Verb::Report, "service", &asker.service);
         let denied = |rejection| self.0.attester.refusal(actor, "RenewAuthorization", rejection);
-        for ask in [report, release.map_err(denied)?] {
-            view.rights.require(actor, &ask).map_err(denied)?;
+        // A recorded renewal delays a failover, so a denial is confirmed by a plain read.
+        if asker.authorize(actor, &self.0.latest()).is_err() {
+            let current = self.0.read(call.within).await?;
+            asker.authorize(actor, &current).map_err(denied)?;
         }
+        let view = asker.renew(&self.0, call.within).await?;
+        asker.authorize(actor, &view).map_err(denied)?;
         let (lease, mut grant) = (asker.lease(&view)?, asker.grant(&view));
         // A guard would acknowledge this withdrawal, which with a user's certificate names the writer.
         let open =

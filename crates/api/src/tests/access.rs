@@ -432,6 +432,7 @@ async fn a_right_to_one_service_ends_at_it_and_with_its_binding() {
     let renew = api::RenewAuthorizationRequest { service: "icu".into(), endpoint: "one".into() };
     let status = leases.renew_authorization(renew).await.expect_err("another's lease");
     check(&status, Code::PermissionDenied, "PERMISSION_DENIED", "on service/icu");
+    assert_eq!(*node.replica.renewals.lock().expect("not poisoned"), []);
 
     let mut registry = api::registry_service_client::RegistryServiceClient::new(petra);
     let beat = |service: &str| api::HeartbeatRequest {
