@@ -116,10 +116,10 @@ def postgres_names_the_cause_of_a_failure(servers: Servers) -> None:
     servers.run("mkdir 7001 7002; mount -t tmpfs -o size=48m none 7001; mount -t tmpfs -o size=48m none 7002")
     servers.serve("pg", 7001)
     servers.serve("pg", 7002, "7001")
-    for port, role in [(7002, "standby"), (7001, "primary")]:
+    for port, role, when_full in [(7002, "standby", "pass"), (7001, "primary", "fail.*unwritable.*No space left")]:
         servers.finds(port, POSTGRES, f"pass {role}")
         servers.run(f"cat /dev/zero >{port}/filler || true")
-        servers.finds(port, POSTGRES, "fail.*unwritable.*No space left")
+        servers.finds(port, POSTGRES, when_full)
         servers.run(f"rm {port}/filler")
         servers.finds(port, POSTGRES, f"pass {role}")
     for statement, expected in [
@@ -139,6 +139,26 @@ def postgres_names_the_cause_of_a_failure(servers: Servers) -> None:
     servers.start(0, "for _ in {1..10}; do pg 7001 'SELECT pg_sleep(100)' & done; wait")
     servers.finds(7001, POSTGRES, "fail.*overloaded")
     servers.run("umount --lazy 7001 7002")
+
+
+def postgres_with_a_full_temporary_volume_still_reports_its_standby(servers: Servers) -> None:
+    servers.serve("pg", 7001)
+    servers.run("mount --mkdir -t tmpfs -o size=4k none 7001/base/pgsql_tmp")
+    servers.finds(7001, POSTGRES, "fail.*unwritable")
+    servers.run("pg_set 7001 synchronous_standby_names '*'")
+    servers.finds(7001, POSTGRES, "fail.*awaits_standby")
+    servers.run("echo holdfast.test_disk = off >>7001/postgresql.conf; pg_set 7001 synchronous_standby_names ''")
+    servers.finds(7001, POSTGRES, "pass primary")
+    servers.run("umount --lazy 7001/base/pgsql_tmp")
+
+
+def postgres_standby_with_a_frozen_receiver_lags(servers: Servers) -> None:
+    servers.serve("pg", 7001)
+    servers.serve("pg", 7002, "7001")
+    servers.finds(7002, POSTGRES, "pass standby")
+    assert "pass standby" in servers.run("pg_set 7002 wal_receiver_timeout 4s; sleep 6; probe"), "it is only idle"
+    servers.run("kill -STOP $(pg 7002 'SELECT pid FROM pg_stat_wal_receiver')")
+    servers.finds(7002, POSTGRES, "pass lagging")
 
 
 def postgres_fails_while_a_wal_write_hangs(servers: Servers) -> None:
@@ -234,7 +254,7 @@ def redis_cluster_nodes_fail_while_the_cluster_is_down(servers: Servers) -> None
     servers.run("redis-cli --cluster create 127.0.0.1:700{1,2,3} --cluster-yes")
     servers.finds(7001, REDIS, "pass primary")
     servers.run("redis-cli -p 7001 ACL SETUSER probe on nopass +ping +info")
-    servers.finds(7001, f"{REDIS}, user: probe", "abstain.*NOPERM")
+    servers.finds(7001, f"{REDIS}, user: probe", "pass primary")
     servers.kill(7003)
     servers.finds(7001, REDIS, "fail.*CLUSTERDOWN")
 
@@ -263,8 +283,8 @@ def redis_names_the_cause_of_a_failure(servers: Servers) -> None:
     servers.run("ip addr replace 192.0.2.100/32 dev lo; sed -i s/127.0.0.1/192.0.2.100/ db.yaml")
     servers.shows("probe", "abstain.*DENIED")
     for settings, expected in [
-        ("maxmemory 1", "fail.*unwritable.*maxmemory"),
-        ("maxmemory-policy volatile-lru", "fail.*unwritable.*maxmemory"),
+        ("maxmemory 1", "fail.*overloaded.*maxmemory"),
+        ("maxmemory-policy volatile-lru", "fail.*overloaded.*maxmemory"),
         ("maxmemory 1gb min-replicas-to-write 1", "fail.*awaits_standby"),
         ("min-replicas-to-write 0 maxclients 1 save '900 1'", "pass primary"),
     ]:
@@ -331,6 +351,8 @@ def main() -> None:
     tests = [
         postgres_cascade_is_measured_against_the_primary,
         postgres_names_the_cause_of_a_failure,
+        postgres_with_a_full_temporary_volume_still_reports_its_standby,
+        postgres_standby_with_a_frozen_receiver_lags,
         postgres_fails_while_a_wal_write_hangs,
         pgbouncer_fails_only_without_its_server_or_free_slots,
         galera_node_serves_only_in_the_primary_component,

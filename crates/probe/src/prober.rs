@@ -10,6 +10,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, FutureExt as _};
@@ -98,6 +99,9 @@ pub trait Prober: Send + Sync + 'static {
         Box::pin(std::future::ready(false))
     }
 
+    /// Lets database checks test for full or stalled storage, once the cluster can diagnose that.
+    fn enable_write_tests(&self) {}
+
     /// Waits for what probes have left to do, which is the cleanup of transactions.
     fn finish(&self) -> BoxFuture<'_, ()> {
         Box::pin(std::future::ready(()))
@@ -125,6 +129,7 @@ pub struct NetProber {
     pub(crate) rdap: Arc<Documents>,
     pub(crate) cleanups: Arc<Cleanups>,
     pub(crate) progress: Arc<Progress>,
+    tests_writes: Arc<AtomicBool>,
     reconnects: Arc<Reconnects>,
     baselines: Arc<Baselines>,
     pace: Arc<Pace>,
@@ -160,6 +165,7 @@ impl NetProber {
             rdap: Arc::default(),
             cleanups: Arc::default(),
             progress: Arc::default(),
+            tests_writes: Arc::new(AtomicBool::new(true)),
             reconnects: Arc::default(),
             baselines: Arc::default(),
             pace: Arc::default(),
@@ -172,6 +178,16 @@ impl NetProber {
     pub fn keeping_names(self, path: PathBuf) -> Self {
         let names = Names::kept_in(path, self.clock.0.clone());
         Self { names: Arc::new(names), ..self }
+    }
+
+    /// Leaves out the write tests of database checks until [`Prober::enable_write_tests`].
+    #[must_use]
+    pub fn without_write_tests(self) -> Self {
+        Self { tests_writes: Arc::default(), ..self }
+    }
+
+    pub(crate) fn tests_writes(&self) -> bool {
+        self.tests_writes.load(Ordering::Relaxed)
     }
 
     /// Allows checks to run these commands.
@@ -275,6 +291,10 @@ pub(crate) async fn within(
 }
 
 impl Prober for NetProber {
+    fn enable_write_tests(&self) {
+        self.tests_writes.store(true, Ordering::Relaxed);
+    }
+
     fn resolve<'a>(&'a self, name: &'a DnsName) -> BoxFuture<'a, Vec<IpAddr>> {
         Box::pin(self.names.current(name))
     }

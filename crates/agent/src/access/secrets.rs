@@ -35,6 +35,10 @@ impl Prober for UnsealingProber {
         self.prober.watch(target)
     }
 
+    fn enable_write_tests(&self) {
+        self.prober.enable_write_tests();
+    }
+
     fn finish(&self) -> BoxFuture<'_, ()> {
         self.prober.finish()
     }

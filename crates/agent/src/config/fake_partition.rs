@@ -114,6 +114,10 @@ impl Prober for PartitionedNetwork {
         self.prober.watch(target)
     }
 
+    fn enable_write_tests(&self) {
+        self.prober.enable_write_tests();
+    }
+
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
         let port = spec.endpoint.port;
         if !matches!(spec.endpoint.address, Address::Ip(ip) if self.barrier.bars((ip, port).into()))

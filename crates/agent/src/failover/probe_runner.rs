@@ -6,6 +6,7 @@ use std::time::Duration;
 use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_probe::{ConfirmHandle, Digest, Prober, Scheduler, SchedulerConfig};
 use holdfast_types::AgentName;
+use holdfast_types::logic_version::WRITER_DIAGNOSIS;
 use holdfast_types::seam::Clock;
 use holdfast_wire::pb::v1 as pb;
 use tokio_util::sync::CancellationToken;
@@ -100,8 +101,17 @@ impl ProbeRunner {
         let handle = scheduler.confirm_handle();
         *self.confirm.lock().unwrap_or_else(PoisonError::into_inner) = Some(handle);
         tokio::join!(
+            cancel.run_until_cancelled(self.enable_write_tests()),
             scheduler.run(self.outlook.group.steady_view(), cancel.clone()),
-            self.outlook.run(cancel)
+            self.outlook.run(cancel.clone())
         );
+    }
+
+    /// Waits for the version that diagnoses a writer. Earlier ones fail over whatever the cause.
+    async fn enable_write_tests(&self) {
+        let mut views = self.outlook.group.steady_view();
+        if views.wait_for(|view| view.answers.logic_version >= WRITER_DIAGNOSIS).await.is_ok() {
+            self.prober.enable_write_tests();
+        }
     }
 }

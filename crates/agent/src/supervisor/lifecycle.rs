@@ -521,7 +521,7 @@ impl Supervisor<'_> {
     fn seams(&self, tls: Option<&CertificateReloader>) -> AgentSeams {
         let (config, clock) = (&self.config, self.clock.clone());
         let data_dir = &config.node.data_dir;
-        let prober = config.probe.prober(clock.clone());
+        let prober = config.probe.prober(clock.clone()).without_write_tests();
         AgentSeams {
             wire: wire(tls),
             certificate: tls.map(CertificateReloader::server),

@@ -66,6 +66,7 @@ pub(super) async fn probe(
     let (channels, variables) = found?;
     let replication = judge(&channels, &variables)?;
     if replication == Replication::Primary
+        && course.net.tests_writes()
         && let Some(commits) = variables.semi_sync_progress()?
         && course.net.progress.has_stalled(course.spec, commits).await
     {

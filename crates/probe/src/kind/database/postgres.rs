@@ -23,7 +23,9 @@ use crate::connect::broken;
 use crate::prober::ProbeContext;
 use crate::trace::{Step, Stop, abstained};
 
-const QUERY: &str = include_str!("postgres.sql");
+const ROLE_QUERY: &str = include_str!("postgres.sql");
+const DISK_TEST: &str = include_str!("postgres/disk_test.sql");
+const WAL_QUERY: &str = include_str!("postgres/wal.sql");
 
 const AUTH_OK: u32 = 0;
 const AUTH_CLEARTEXT: u32 = 3;
@@ -47,12 +49,14 @@ pub(super) async fn probe(
     }
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
-    let rows = query(&mut connection).await;
+    let tests_writes = course.net.tests_writes();
+    let rows = query(&mut connection, tests_writes).await;
     let mut terminate = BytesMut::new();
     frontend::terminate(&mut terminate);
     connection.close(&terminate).await;
     let (role, wal) = rows?;
     if let Some(Wal { end, is_awaited: true }) = wal
+        && tests_writes
         && course.net.progress.has_stalled(course.spec, end.offset).await
     {
         return Err(unwritable("the server cannot write: its disk does not complete a WAL write"));
@@ -161,9 +165,11 @@ async fn scram(connection: &mut Connection, password: &str) -> Step {
 }
 
 /// Returns the row about the role, and the state of the WAL if the user may read it.
-async fn query(connection: &mut Connection) -> Step<(String, Option<Wal>)> {
+async fn query(connection: &mut Connection, tests_writes: bool) -> Step<(String, Option<Wal>)> {
     receive(connection, b"Z").await?;
-    let message = encode(|out| frontend::query(QUERY, out))?;
+    let disk_test = if tests_writes { DISK_TEST } else { "" };
+    let statements = [ROLE_QUERY, disk_test, WAL_QUERY].concat();
+    let message = encode(|out| frontend::query(&statements, out))?;
     connection.send(&message).await?;
     let role = next_value(connection).await?.ok_or_else(malformed)?;
     let mut wal = None;
@@ -171,7 +177,11 @@ async fn query(connection: &mut Connection) -> Step<(String, Option<Wal>)> {
         match next_value(connection).await {
             Ok(Some(row)) => wal = Wal::parse(&row),
             Err(Stop::Fail(failure)) if failure.kind != FailureKind::Status => {
-                return Err(Stop::Fail(failure));
+                // Commits that wait for a standby come first, because a detach may release them.
+                return Err(match judge(&role) {
+                    Err(waiting @ Stop::Fail(_)) => waiting,
+                    _ => Stop::Fail(failure),
+                });
             }
             // The role is known, even if the server does not allow the later statements.
             Ok(None) | Err(_) => return Ok((role, wal)),

@@ -7,7 +7,9 @@ SELECT concat_ws('|',
   coalesce((SELECT CASE
       WHEN pg_last_wal_replay_lsn() >= greatest(pg_last_wal_receive_lsn(), latest_end_lsn) THEN 0
       ELSE greatest(0, 1000 * extract(epoch FROM now() - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time())))
-    END::bigint::text FROM pg_stat_wal_receiver WHERE status = 'streaming'), ''),
+    END::bigint::text FROM pg_stat_wal_receiver WHERE status = 'streaming'
+      -- A receiver that outlives its own timeout is frozen.
+      AND (now() - last_msg_receipt_time > nullif(current_setting('wal_receiver_timeout'), '0')::interval) IS NOT TRUE), ''),
   -- A standby that hangs still counts as connected, but sessions wait for it.
   EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '5 s')
     -- If the standbys acknowledge promptly, the statement has merely run long. PostgreSQL 11 has no reply_time.
@@ -17,15 +19,3 @@ SELECT concat_ws('|',
   (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')),
   CASE WHEN current_setting('synchronous_commit') IN ('off', 'local') THEN ''
     ELSE current_setting('synchronous_standby_names') END);
--- These rows spill to a temporary file, which tests the disk without a privilege, WAL or a commit.
-SET LOCAL work_mem = '64kB';
-SET LOCAL temp_tablespaces = '';
-SELECT count(*) FROM generate_series(1, CASE current_setting('temp_file_limit') WHEN '0' THEN 0 ELSE 3000 END);
--- The system identifier, the timeline, the end of the WAL, and whether a process waits to write it.
-SELECT concat_ws('|', to_hex(system_identifier),
-  CASE WHEN pg_is_in_recovery()
-    THEN (SELECT to_hex(received_tli) || '|' || greatest(pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()) - '0/0'::pg_lsn
-      FROM pg_stat_wal_receiver)
-    ELSE left(pg_walfile_name(pg_current_wal_flush_lsn()), 8) || '|' || pg_current_wal_flush_lsn() - '0/0'::pg_lsn END,
-  EXISTS (SELECT FROM pg_stat_activity WHERE wait_event ~* '^WAL(Init)?(Sync|Write)$'))
-FROM pg_control_system()

@@ -33,7 +33,7 @@ pub(super) async fn probe(
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
     let is_own_port = check.port.is_none_or(|port| port == course.spec.endpoint.port);
-    let found = replication(&mut connection, is_own_port).await;
+    let found = replication(&mut connection, is_own_port, course.net.tests_writes()).await;
     // Redis prefers a plain close to QUIT.
     connection.close(&[]).await;
     // Pings pass down a chain of replicas, so their lag needs no positions.
@@ -75,7 +75,11 @@ async fn info(connection: &mut Connection) -> Step<String> {
     Ok(info)
 }
 
-async fn replication(connection: &mut Connection, is_own_port: bool) -> Step<Replication> {
+async fn replication(
+    connection: &mut Connection,
+    is_own_port: bool,
+    tests_writes: bool,
+) -> Step<Replication> {
     let info = info(connection).await?;
     if field(&info, "sentinel_masters").is_some() {
         if !is_own_port {
@@ -86,10 +90,7 @@ async fn replication(connection: &mut Connection, is_own_port: bool) -> Step<Rep
         return check_sentinel(connection, &info).await.map(|()| Replication::Primary);
     }
     if field(&info, "cluster_enabled") == Some("1") {
-        let cluster = call(connection, &["CLUSTER", "INFO"]).await?.map_err(server_error)?;
-        if field(&cluster, "cluster_state") != Some("ok") {
-            return Err(unhealthy("the node refuses queries: its cluster is down (CLUSTERDOWN)"));
-        }
+        check_cluster(connection).await?;
     }
     match (field(&info, "role"), field(&info, "master_link_status")) {
         (Some("master"), _) => {}
@@ -102,9 +103,6 @@ async fn replication(connection: &mut Connection, is_own_port: bool) -> Step<Rep
         (Some("slave"), _) => return Ok(Replication::Broken),
         _ => return Err(malformed()),
     }
-    if is_out_of_memory(&info) {
-        return Err(unwritable("writes are refused: the server has reached maxmemory"));
-    }
     // The field exists only if the master requires at least one replica.
     if let Some(good) = field(&info, "min_slaves_good_slaves") {
         let setting = call(connection, &["CONFIG", "GET", "min-replicas-to-write"]).await?;
@@ -115,7 +113,22 @@ async fn replication(connection: &mut Connection, is_own_port: bool) -> Step<Rep
             )));
         }
     }
+    // A replica holds the same data, so a failover would not help.
+    if tests_writes && is_out_of_memory(&info) {
+        return Err(overloaded("writes are refused: the server has reached maxmemory"));
+    }
     Ok(Replication::Primary)
+}
+
+/// Fails a node whose cluster is down, if the user may run `CLUSTER INFO`.
+async fn check_cluster(connection: &mut Connection) -> Step {
+    match call(connection, &["CLUSTER", "INFO"]).await?.map_err(server_error) {
+        Ok(cluster) if field(&cluster, "cluster_state") != Some("ok") => {
+            Err(unhealthy("the node refuses queries: its cluster is down (CLUSTERDOWN)"))
+        }
+        Ok(_) | Err(Stop::Abstain(_)) => Ok(()),
+        Err(failure) => Err(failure),
+    }
 }
 
 /// Fails a Sentinel that is cut off from its peers, because it may name a former master.
