@@ -204,6 +204,53 @@ def actions_need_no_free_connection_slot(lab: Lab) -> None:
     pair.call("rejoin", "us", "eu")
 
 
+def the_default_port_is_used_only_for_a_server_that_proves_its_identity(lab: Lab) -> None:
+    pair = Pair(lab)
+    pooled = "HOLDFAST_SERVICE=db HOLDFAST_TO_ENDPOINTS=eu-1 HOLDFAST_TO_PORTS=6432 HOLDFAST_TIMEOUT_MS=0"
+    pair.call("verify", "eu", "eu", env=pooled)
+    pair.call("verify", "eu", "eu", code=75, env=f"{pooled} HOLDFAST_SERVICE=other")
+    sql("eu", "alter role postgres set holdfast.service = ''")
+    pair.call("verify", "eu", "eu", code=75, env=pooled)
+
+
+def a_login_that_is_rejected_in_another_language_is_retried(lab: Lab) -> None:
+    pair = Pair(lab)
+    real = lab.run("command -v psql").strip()
+    error = "psql: error: connection to server failed: FATAL:  zu viele Verbindungen"
+    lab.write("psql", f'#!/bin/bash\n[[ $* != *replication=database ]] || exec {real} "$@"\necho "{error}" >&2; exit 2')
+    lab.run("chmod +x psql")
+    pair.call("detach", "us", "eu")
+
+
+def verify_fails_instead_of_hanging_behind_a_frozen_standby(lab: Lab) -> None:
+    pair = Pair(lab)
+    sql("eu", "alter system set wal_sender_timeout = 0")
+    sql("eu", "select pg_reload_conf()")
+    os.kill(int(sql("us", "select pid from pg_stat_wal_receiver")[0]), signal.SIGSTOP)
+    lab.start("eu-client", f"psql -h {ENDPOINTS['eu']} -U postgres -c 'insert into t values (1)'")
+    waiting = "select 1 from pg_stat_activity where wait_event = 'SyncRep' and now() - query_start > '5 s'"
+    until("a hanging commit", lambda: sql("eu", waiting))
+    pair.call("verify", "eu", "eu", code=75, env="HOLDFAST_TIMEOUT_MS=0")
+    pair.call("detach", "us", "eu")
+    pair.call("verify", "eu", "eu")
+
+
+def other_full_volumes_do_not_prevent_a_promotion(lab: Lab) -> None:
+    pair = Pair(lab)
+    pair.stop("us")
+    lab.run("mv us.holdfast state")
+    for volume in ("us.holdfast", "us/base/pgsql_tmp"):
+        lab.run(f"mount --mkdir -t tmpfs -o size=2m none {volume}")
+        lab.cleanup.callback(lab.run, f"umount --lazy {volume}")
+    lab.run("cp -a state/. us.holdfast")
+    pair.stop("eu")
+    pair.start("us", grant=5)
+    assert sql("us", "show holdfast.test_disk") == ["off"]
+    assert "No space left" in lab.attempt("cat /dev/zero >us.holdfast/filler").stderr
+    for action in ("lag", "promote", "verify"):
+        pair.call(action, "eu", "us")
+
+
 def a_former_primary_rejoins_a_primary_whose_disk_is_full(lab: Lab) -> None:
     pair = Pair(lab)
     pair.stop("us")
@@ -234,4 +281,8 @@ if __name__ == "__main__":
         lag_is_not_zero_once_the_primary_commits_alone,
         actions_need_no_free_connection_slot,
         a_former_primary_rejoins_a_primary_whose_disk_is_full,
+        the_default_port_is_used_only_for_a_server_that_proves_its_identity,
+        a_login_that_is_rejected_in_another_language_is_retried,
+        verify_fails_instead_of_hanging_behind_a_frozen_standby,
+        other_full_volumes_do_not_prevent_a_promotion,
     )
