@@ -643,3 +643,27 @@ async fn revisions_have_digests_and_say_which_endpoints_came_later() {
     assert_eq!(before.doubts, ["endpoint late registered later"]);
     assert_eq!(revision(NOW.0 + 90_000).await.doubts, Vec::<String>::new());
 }
+
+#[tokio::test]
+async fn a_guard_watches_only_the_calls_of_its_own_service_and_endpoint() {
+    let authority = authority("demo");
+    let node = secured(&authority).await;
+    let mut root = closed(&node, &authority).await;
+    let spec: [(&str, &[&str]); 3] =
+        [("role", &["registrar"]), ("subjects", &["workload:one"]), ("on", &["service/pay"])];
+    root.apply_resource(resource("Binding", "guard", &spec)).await.expect("root may");
+    let tls = material(&authority, CertificateRole::Workload, "one").client(None);
+    let channel = node.tls_channel(tls).await.expect("it is one of ours");
+    let mut hooks = api::hook_service_client::HookServiceClient::new(channel);
+    // Neither service exists, which only an authorized guard learns.
+    for (service, endpoint, expected) in [
+        ("pay", "one", Code::NotFound),
+        ("pay", "two", Code::PermissionDenied),
+        ("icu", "one", Code::PermissionDenied),
+    ] {
+        let watch =
+            api::WatchGuardCallsRequest { service: service.into(), endpoint: endpoint.into() };
+        let status = hooks.watch_guard_calls(watch).await.map(drop).expect_err("it is refused");
+        assert_eq!(status.code(), expected, "{service} {endpoint}: {status:?}");
+    }
+}

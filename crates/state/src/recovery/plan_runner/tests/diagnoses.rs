@@ -278,3 +278,23 @@ fn a_forced_switchover_names_the_heartbeat_that_it_waits_for() {
     let cause = &site.service("db").write_outage().expect("nobody writes").cause;
     assert!(cause.contains("us sends no heartbeat for check alive"), "{cause}");
 }
+
+#[test]
+fn a_healthy_standby_is_detached_only_if_detaching_the_faulty_one_does_not_help() {
+    let mut site = running(|service| {
+        let mut third = service.pools[1].clone();
+        third.name = named("ap");
+        third.priority = 3;
+        third.endpoints[0].name = named("ap");
+        third.endpoints[0].address = Address::Ip(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 3)));
+        service.pools.push(third);
+    });
+    site.see("db", &["ap"], Up);
+    site.fails("us", Unwritable);
+    site.answer("detach", 0);
+    site.fails("eu", AwaitsStandby);
+    site.pass(11 * SECOND);
+    for standby in ["us", "ap"] {
+        assert_eq!(site.answer("detach", 0).from.pool, Some(named(standby)));
+    }
+}
