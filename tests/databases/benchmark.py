@@ -53,10 +53,7 @@ def prepare_patroni(lab: Cluster, writer: str, leader: str) -> bool:
 
 
 def prepare_holdfast(lab: Cluster, writer: str, leader: str) -> bool:
-    if lab.is_settled() and lab.leader() == leader:
-        return True
-    lab.operator.run(f"holdfast cluster transfer-leader {leader} --yes")
-    return False
+    return lab.is_settled() and lab.move_leader(leader)
 
 
 def measure(name: str, trials: int) -> dict[str, list[float]]:

@@ -128,6 +128,11 @@ class Cluster(Lab):
         members = json.loads(self.operator.run("holdfast cluster members -o json"))["members"]
         return next((member["name"] for member in members if member.get("leader")), "")
 
+    def move_leader(self, site: str) -> bool:
+        if self.leader() != site:
+            self.operator.run(f"holdfast cluster transfer-leader {site} --yes")
+        return self.leader() == site
+
     def is_settled(self) -> bool:
         """All agents are ready, both endpoints are up, and the standby may be promoted."""
         status = self.operator.run("holdfast status")

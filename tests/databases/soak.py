@@ -15,7 +15,7 @@ import setups
 from clients import Clients, sql
 from faults import FAULTS, PRIMARY_IS_HEALTHY
 from hosts import Cluster, choose_package
-from lab import isolate, until
+from lab import AGENTS, isolate, until
 
 
 def shuffled_rounds() -> Iterator[str]:
@@ -36,9 +36,12 @@ def await_primary(lab: Cluster, clients: Clients) -> tuple[str, str]:
 
 def run_fault(lab: Cluster, clients: Clients, name: str, primary: tuple[str, str]) -> tuple[str, str]:
     before = clients.await_commit()
+    # Otherwise the leader would settle in the site that never fails.
+    leader = random.choice(list(AGENTS))
+    until(f"the leader to move to {leader}", lambda: lab.move_leader(leader))
     time.sleep(random.uniform(0, 2))
     assert await_primary(lab, clients) == primary, "the primary was stopped without a fault"
-    print(f"{time.strftime('%T')} {name:27} {before.site} -> ", end="")
+    print(f"{time.strftime('%T')} {name:27} leader {leader}, writer {before.site} -> ", end="")
     FAULTS[name](lab, clients, before.site)
     lab.repair()
     after = await_primary(lab, clients)
