@@ -51,18 +51,23 @@ impl State {
         }
     }
 
-    /// Returns `true` if an endpoint is up, or is overloaded while the writer has to be replaced.
+    /// Returns `true` if an endpoint is up.
+    ///
+    /// While the writer has to be replaced, the hook's proof also suffices for one that is
+    /// overloaded, or that was up when its checks last had a result.
     pub(super) fn can_take_over(
         &self,
         service: &ServiceState,
         writer: &Writer,
         name: &EndpointName,
     ) -> bool {
-        let verdict = match self.diagnosed_verdict(service, writer, &writer.endpoint.endpoint) {
-            Verdict::Down => self.diagnosed_verdict(service, writer, name),
-            _ => self.fresh_verdict(service, name),
-        };
-        verdict == Verdict::Up
+        if self.diagnosed_verdict(service, writer, &writer.endpoint.endpoint) != Verdict::Down {
+            return self.fresh_verdict(service, name) == Verdict::Up;
+        }
+        let needs_proof =
+            self.data.logic_version >= WRITER_DIAGNOSIS && service.spec.switchover().is_some();
+        let was_up = service.endpoints.get(name).is_some_and(|it| it.verdict == Verdict::Up);
+        self.diagnosed_verdict(service, writer, name) == Verdict::Up || needs_proof && was_up
     }
 
     /// Returns `true` for a writer that is kept, and for an overloaded standby, which still replicates.

@@ -140,6 +140,15 @@ fn only_force_moves_a_healthy_writer_to_an_overloaded_standby() {
 }
 
 #[test]
+fn a_standby_whose_check_abstains_replaces_only_a_failed_writer() {
+    let mut site = running(|_| {});
+    site.see("db", &["us"], ObserverState::Unknown);
+    site.switchover("us", false).expect_err("its health is unknown");
+    site.fails("eu", Refused);
+    site.replaces("eu", "us");
+}
+
+#[test]
 fn a_drain_waits_for_an_overloaded_standby() {
     let mut site = running(|_| {});
     site.fails("us", Overloaded);
