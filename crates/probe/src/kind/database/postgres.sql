@@ -13,7 +13,7 @@ SELECT concat_ws('|',
   -- A standby that hangs still counts as connected, but sessions wait for it.
   EXISTS (SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query_start < now() - interval '5 s')
     -- If the standbys acknowledge promptly, the statement has merely run long. PostgreSQL 11 has no reply_time.
-    AND (SELECT bool_and((greatest(flush_lag, replay_lag) < '1 s'
+    AND (SELECT bool_and((CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN replay_lag ELSE flush_lag END < '1 s'
         AND abs(extract(epoch FROM now() - (to_jsonb(standby) ->> 'reply_time')::timestamptz)) < 1) IS TRUE)
       FROM pg_stat_replication standby WHERE sync_state IN ('sync', 'quorum')) IS NOT TRUE,
   (SELECT count(*) FROM pg_stat_replication WHERE sync_state IN ('sync', 'quorum')),

@@ -72,6 +72,7 @@ mod tests {
             ("C08P01|Mno such database: shop", "invalid"),
             ("C08P01|Mserver login has been failing, try again later", "status"),
             ("C08P01|Mno more connections allowed (max_client_conn)", "overloaded"),
+            ("C28P01", "invalid"),
             ("C53300|RInitializeSessionUserId", "invalid"),
             ("C53300|RInitPostgres", "overloaded"),
             ("C53400|Ffd.c", "invalid"),
