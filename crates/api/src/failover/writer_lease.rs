@@ -33,7 +33,14 @@ pub(crate) struct Leases(pub(crate) Context);
 /// Checks that a lease outlasts a change of the leader, by this agent's timings. Errors: each election would stop the writer.
 pub(super) fn check_lease(context: &Context, service: &Service) -> Result<(), Refusal> {
     let Some(rules) = &service.failover.exclusive else { return Ok(()) };
-    let (pace, configured) = (context.deps.agreement.pace(), context.deps.election_timeout);
+    let view = context.latest();
+    let stored = view.services.get(&service.id).and_then(|it| it.spec.failover.exclusive.as_ref());
+    // A slow network must not prevent other edits, such as a corrected password.
+    if stored.is_some_and(|stored| stored.lease <= rules.lease) {
+        return Ok(());
+    }
+    let pace = context.deps.agreement.pace();
+    let configured = context.deps.election_timeout;
     let election = pace.as_ref().map_or(configured, |pace| pace.election_timeout(configured));
     let distance = pace.map(|pace| pace.distance).unwrap_or_default();
     let least = shortest_lease(election, distance);
@@ -43,7 +50,7 @@ pub(super) fn check_lease(context: &Context, service: &Service) -> Result<(), Re
     let cause = match distance.is_zero() {
         true => format!("or lower raft.election_timeout_max, which is {}", spelled(election)),
         false => format!(
-            "because their round trip is {} and their longest election timeout {}",
+            "because the voters' round trip is {} and their longest election timeout {}",
             spelled(distance),
             spelled(election)
         ),
