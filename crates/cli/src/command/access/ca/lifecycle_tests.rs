@@ -243,6 +243,21 @@ fn no_revocation_ends_the_quorum_of_a_region() {
 }
 
 #[test]
+fn the_ca_of_an_unfinished_rotation_is_reported() {
+    let dir = directory(100);
+    let store = Store(dir.path());
+    let abandoned = || rotate::abandoned_authorities(store).expect("readable");
+    take(store, Step::Begin, 100).expect("possible");
+    assert!(abandoned().is_empty());
+
+    std::fs::remove_dir_all(store.rotation("")).expect("removed");
+    for step in [Step::Begin, Step::Reissue, Step::Drop] {
+        take(store, step, 100).expect("possible");
+    }
+    assert!(matches!(&abandoned()[..], [warning] if warning.contains("delete certificate 1 ")));
+}
+
+#[test]
 fn a_rotation_renews_the_agent_of_every_voter_and_keeps_its_key() {
     let (first, second) = (directory(100), tempfile::tempdir().expect("a directory"));
     let (first, second) = (first.path(), second.path());

@@ -132,13 +132,31 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     if step == next && step != Step::Begin && !args.unchecked {
         await_safety(args, session, step).await?;
     }
+    let abandoned = if step == Step::Finish { abandoned_authorities(store)? } else { Vec::new() };
     let (done, reissued) = take(store, step, args.days)?;
     let (table, renewed) = reissued.unzip();
     let mut page = Page::new(data(next_step(store)?, &renewed.unwrap_or_default()));
     if let Some(table) = table.filter(|table| !table.is_empty()) {
         page = page.table(table);
     }
-    Ok(page.text(advice(args, next_step(store)?, &done)))
+    Ok(page.text(advice(args, next_step(store)?, &done)).warnings(abandoned))
+}
+
+/// Returns a warning for each trusted CA that an earlier, unfinished rotation created.
+///
+/// It is not dropped, because clients may hold certificates from it.
+pub(super) fn abandoned_authorities(store: Store<'_>) -> Result<Vec<String>, Failure> {
+    let Authorities { old, new } = authorities(store)?;
+    let bundle = read(&store.0.join("ca.pem"))?;
+    let abandoned = (1..).zip(&bundle).filter(|(_, it)| **it != new && it.is_endorsed_by(&old));
+    let warnings = abandoned.map(|(position, authority)| {
+        format!(
+            "{} is from an unfinished rotation and is still trusted; renew what it signed, then \
+             delete certificate {position} from ca.pem and copy that file to every agent",
+            authority.holder
+        )
+    });
+    Ok(warnings.collect())
 }
 
 /// Takes a step, or completes it. Returns what is so now, and the certificates that it renewed.
