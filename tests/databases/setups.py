@@ -7,7 +7,7 @@ from functools import partial
 
 from clients import sql
 from hosts import Cluster, blocks
-from lab import AGENTS, AS_POSTGRES, ENDPOINTS, MEMBERS, OTHER, ROOT, Lab, until
+from lab import AGENTS, AS_POSTGRES, ENDPOINTS, MEMBERS, OTHER, ROOT, Failed, Lab, until
 
 ACCESS = ["host all all 198.51.100.0/24 trust", "host replication all 198.51.100.0/24 trust"]
 TABLE = "create role app login; create table t (key bigint); grant insert on t to app; select 1"
@@ -138,7 +138,7 @@ def patroni_sites(lab: Lab, synchronous: bool = True) -> None:
 
 
 def patroni(lab: Cluster, synchronous: bool = True) -> None:
-    define, guard, attach, switchover = blocks("patroni", "sh")
+    define, guard, test, attach, switchover = blocks("patroni", "sh")
     lab.create()
     patroni_sites(lab, synchronous)
     define_service(lab, blocks("patroni", "yaml")[0], define)
@@ -147,7 +147,11 @@ def patroni(lab: Cluster, synchronous: bool = True) -> None:
         shutil.copy(lab.dir / f"{site}.cfg", lab.hosts[site].path("/etc/haproxy/db.cfg"))
         follow(lab, site, guard)
     until("a healthy service", lab.is_settled)
-    follow(lab, "us", attach)
+    try:
+        lab.operator.run(test)
+    except Failed as error:
+        assert "never been synchronous" in str(error), error
+        follow(lab, "us", attach)
     lab.operator.run(switchover)
     until("the former primary site to rejoin", lab.is_settled)
 
