@@ -7,12 +7,13 @@
 //! Invariant: a set has each record once (RFC 2181, 5), with the weights of all endpoints behind
 //! it.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::net::IpAddr;
 use core::time::Duration;
 
+use holdfast_types::id::EndpointName;
 use holdfast_types::logic_version::{CNAME_FLATTENING, UNIQUE_HTTPS_HINTS};
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::{
@@ -27,7 +28,7 @@ use crate::host_names::Hosts;
 use crate::steer::{self, Compiled, Latencies, Placed};
 
 /// Factor for weights that every possible number of a host's addresses divides.
-const WEIGHT_SCALE: u32 = 840;
+pub(crate) const WEIGHT_SCALE: u32 = 840;
 /// Most addresses of one family in a hint; more would not fit into a datagram beside the addresses.
 const MAX_HINTS: usize = 16;
 
@@ -161,6 +162,33 @@ impl<'a> SetBuilder<'a> {
             (!flattened.is_empty()).then(set)
         };
         AddressFamily::ALL.into_iter().filter_map(set).collect()
+    }
+
+    /// Returns the endpoints that the policy gives to at least one client of an address family.
+    pub(crate) fn reachable<'s>(
+        &self,
+        served: &'s [Served],
+        family: Option<AddressFamily>,
+    ) -> BTreeSet<&'s EndpointName> {
+        let family = family.filter(|_| !self.is_cname(served));
+        let candidates = served.iter().filter(|one| {
+            family.is_none_or(|family| self.ips(one).any(|ip| AddressFamily::of(ip) == family))
+        });
+        let placed: Vec<Placed<'s>> =
+            candidates.zip(0..).map(|(served, record)| Placed { served, record }).collect();
+        let spread = self.policy.spread();
+        let groups: Vec<Vec<u16>> = match &self.steering {
+            Some(rules) => rules.of(&placed, spread).reachable_groups().map(Vec::from).collect(),
+            None => Vec::from([placed.iter().map(|one| one.record).collect()]),
+        };
+        let mut reachable = BTreeSet::new();
+        for group in groups {
+            let members = group.iter().map(|record| placed[usize::from(*record)].served);
+            let has_weights = spread.is_one() && members.clone().any(|one| one.weight > 0);
+            let chosen = members.filter(|one| !has_weights || one.weight > 0);
+            reachable.extend(chosen.map(|one| &one.endpoint));
+        }
+        reachable
     }
 
     /// Returns an entry for each address of a family. The addresses of a host share its weight.

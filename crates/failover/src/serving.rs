@@ -4,6 +4,8 @@
 //! [`Serving`]. It travels with the name: into the last-known-good file, to the agents of other
 //! regions, and under offline overrides. Integrations therefore serve what DNS answers.
 
+mod shares;
+
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -53,7 +55,7 @@ pub struct ServingEndpoint {
     pub resolved: Vec<IpAddr>,
     /// Port of the endpoint.
     pub port: u16,
-    /// Share among all served endpoints of the service; 0 if the endpoint is not served.
+    /// Share among all served endpoints of the service; 0 if no client gets the endpoint.
     pub weight: u32,
 }
 

@@ -225,6 +225,8 @@ pub const EXEMPT_OUTAGES: u32 = 19;
 pub const EXPECTED_DOWNTIME: u32 = 19;
 /// Observers report failure ratios, and `failover.max_failure_percent` ejects endpoints.
 pub const FAILURE_RATIO: u32 = 19;
+/// Proxies, health checks and providers get only endpoints that DNS gives to some client.
+pub const REACHABLE_SHARES: u32 = 19;
 /// Guards run hooks, calls name ports and endpoints, and claims can be renewed.
 pub const GUARD_HOOKS: u32 = 19;
 /// A zone that declares no name servers has the agents of its group.

@@ -192,6 +192,13 @@ impl Steering {
         &self.groups
     }
 
+    /// Returns the records of each group in a pool to which some rule, or the lack of one, leads.
+    pub(crate) fn reachable_groups(&self) -> impl Iterator<Item = &[u16]> {
+        let pools = (0u16..).zip(self.groups.chunks(self.columns));
+        let pools = pools.filter(|(row, _)| self.rows.contains(row));
+        pools.flat_map(|(_, groups)| groups).map(|group| &*group.records)
+    }
+
     /// Returns the way of a client to its group.
     pub fn route(&self, client: &Client) -> Route<'_> {
         let geo = self.geo.find(client);

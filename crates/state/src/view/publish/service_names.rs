@@ -13,7 +13,7 @@ use holdfast_failover::serving::LazyServing;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::steer::{self, Latencies};
 use holdfast_types::id::{AgentId, ServiceId};
-use holdfast_types::logic_version::EXTERNAL_SERVICES;
+use holdfast_types::logic_version::{EXTERNAL_SERVICES, REACHABLE_SHARES};
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::{AddressFamily, Kind, Policy, RecordData};
 
@@ -49,8 +49,7 @@ pub(crate) fn names_of_service(
         false => NameAnswers::new(own, sets.into()),
     };
     let served = if refused { &[][..] } else { served };
-    let serving = || LazyServing::of(spec, &state.selection, served, &state.hosts);
-    let serving = (data.logic_version >= EXTERNAL_SERVICES).then(serving);
+    let serving = (data.logic_version >= EXTERNAL_SERVICES).then(|| serving(data, state, served));
     let own = with_terms(NameTerms { refused, lease, flattened, serving, ..terms.clone() }, sets);
     let mut names = Vec::from([(spec.dns.name.clone(), own)]);
     if spec.dns.external {
@@ -133,26 +132,46 @@ fn answered<'a>(data: &'a Snapshot, state: &'a ServiceState) -> (&'a [Served], O
     }
 }
 
-/// Returns the record sets of a service's own name.
-fn own_sets(
+/// Returns the traffic shares of a service.
+fn serving(data: &Snapshot, state: &ServiceState, served: &[Served]) -> LazyServing {
+    let serving = LazyServing::of(&state.spec, &state.selection, served, &state.hosts);
+    let may_skip_endpoints = matches!(state.spec.policy, Policy::Steered(_))
+        || served.iter().any(|endpoint| endpoint.weight == 0);
+    if data.logic_version < REACHABLE_SHARES || !may_skip_endpoints {
+        return serving;
+    }
+    serving.matching_dns(&set_builder(data, state, &latencies_of(data, state)), served)
+}
+
+fn set_builder<'a>(
     data: &Snapshot,
-    state: &ServiceState,
-    build: fn(&SetBuilder<'_>, &[Served]) -> Vec<RecordSet>,
-) -> Vec<RecordSet> {
-    let (latencies, served) = (latencies_of(data, state), answered(data, state).0);
+    state: &'a ServiceState,
+    latencies: &'a Latencies,
+) -> SetBuilder<'a> {
     // The weights of a split say how many answers each endpoint gets.
     let is_split = state.selection.basis.has_shares();
     let policy = match &state.spec.policy {
         Policy::Failover | Policy::Multivalue { .. } if is_split => &Policy::Weighted,
         declared => declared,
     };
-    let builder = SetBuilder {
+    SetBuilder {
         logic_version: data.logic_version,
         policy,
         separate: state.selection.family.as_deref(),
         allows_cname: state.allows_cname(data),
-        ..SetBuilder::new(&state.spec, &state.hosts, state.ttl.served, &latencies)
-    };
+        ..SetBuilder::new(&state.spec, &state.hosts, state.ttl.served, latencies)
+    }
+}
+
+/// Returns the record sets of a service's own name.
+fn own_sets(
+    data: &Snapshot,
+    state: &ServiceState,
+    build: fn(&SetBuilder<'_>, &[Served]) -> Vec<RecordSet>,
+) -> Vec<RecordSet> {
+    let latencies = latencies_of(data, state);
+    let served = answered(data, state).0;
+    let builder = set_builder(data, state, &latencies);
     let sets_of = |served: &[Served]| build(&builder, served);
     let (mut sets, routes) = (sets_of(served), &state.rerouting.routes);
     if !routes.is_empty() {
