@@ -59,6 +59,18 @@ def own_cluster(lab: Lab) -> None:
     load.await_only("failed: 503 'no healthy upstream")
 
 
+def dual_stack(lab: Lab) -> None:
+    """The lab has no route to the IPv6 endpoint, so its share follows the served IPv4 endpoint."""
+    loads = start_clients(lab)
+    unreachable = '  pools:\n    - { name: v6, endpoints: [{ name: v6, address: "[2001:db8::1]:80" }] }\n'
+    for site, weights in [("us", (0, 1)), ("eu", (1, 0)), ("us", (0, 1))]:
+        for name, port in [("shop", HTTP_PORT), ("orders", GRPC_PORT)]:
+            lab.apply(service(name, port, weights).replace("  pools:\n", unreachable))
+            lab.holdfast(f"override set {name} --force-up endpoint/v6 --for 1h --reason test --yes")
+        await_site(loads, site)
+    assert sum(lab.metric(agent, "holdfast_xds_nacks_total") for agent in AGENTS) == 0
+
+
 def lagging_agent(lab: Lab) -> None:
     until("a3 to have stored its view", lambda: b"orders" in (lab.dir / "a3/answers.lkg.full").read_bytes())
     lab.kill("a3")
@@ -180,6 +192,7 @@ def circuit(lab: Lab) -> None:
 if __name__ == "__main__":
     isolate()
     tests = [failover_and_weights, own_cluster, lagging_agent, nack, refused_identities, upstream_messages, circuit]
+    tests += [dual_stack]
     chosen = [test for test in tests if any(word in test.__name__ for word in sys.argv[1:] or [""])]
     assert chosen, "no test has such a name"
     for test in chosen:

@@ -9,6 +9,7 @@ use holdfast_types::{GroupId, ServiceId, SharedMap};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use crate::dual_stack::Fallbacks;
 use crate::resources;
 use crate::version::Version;
 
@@ -23,19 +24,30 @@ pub(crate) struct Entry {
     pub(crate) cluster: Bytes,
     /// Absent while the served host names have no addresses.
     pub(crate) endpoints: Option<Bytes>,
+    /// The endpoints with fallback addresses, for Envoy; absent unless both families are served.
+    pub(crate) dual_stack: Option<Bytes>,
 }
 
 impl Entry {
     fn of(id: &ServiceId, decision: &Decision) -> Self {
         let serving = decision.serving();
         // Clients keep endpoints without a lease, so they must never learn of a writer.
-        let endpoints = if serving.exclusive || decision.answers.refused {
+        let is_withheld = serving.exclusive || decision.answers.refused;
+        let endpoints = if is_withheld {
             Some(resources::no_endpoints(id))
         } else {
-            resources::endpoints(id, serving)
+            resources::endpoints(id, serving, Fallbacks::default())
         };
+        let fallbacks = Fallbacks::new(serving).filter(|_| !is_withheld);
+        let dual_stack = fallbacks.and_then(|all| resources::endpoints(id, serving, all));
         let cluster = resources::cluster(id);
-        Self { group: decision.group, is_exclusive: serving.exclusive, cluster, endpoints }
+        Self {
+            group: decision.group,
+            is_exclusive: serving.exclusive,
+            cluster,
+            endpoints,
+            dual_stack,
+        }
     }
 }
 

@@ -8,6 +8,7 @@
 //! over by itself. The agent supplies the connections, and with [`Client`] their permissions.
 
 mod catalog;
+mod dual_stack;
 mod framing;
 mod messages;
 mod problems;

@@ -39,6 +39,8 @@ pub(crate) struct DiscoveryRequest {
 pub(crate) struct Node {
     #[prost(string, tag = "1")]
     pub(crate) id: String,
+    #[prost(string, tag = "6")]
+    pub(crate) user_agent_name: String,
 }
 
 /// `google.rpc.Status`.
@@ -210,6 +212,14 @@ pub(crate) struct LbEndpoint {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Endpoint {
+    #[prost(message, optional, tag = "1")]
+    pub(crate) address: Option<Address>,
+    #[prost(message, repeated, tag = "4")]
+    pub(crate) additional_addresses: Vec<AdditionalAddress>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct AdditionalAddress {
     #[prost(message, optional, tag = "1")]
     pub(crate) address: Option<Address>,
 }

@@ -12,6 +12,7 @@ use holdfast_failover::serving::Serving;
 use holdfast_types::ServiceId;
 use prost::Message;
 
+use crate::dual_stack::Fallbacks;
 use crate::messages as pb;
 
 /// `ApiVersion.V3`.
@@ -118,7 +119,11 @@ pub(crate) fn no_endpoints(id: &ServiceId) -> Bytes {
 /// Encodes the served endpoints; `None` if some are served and none has an address yet.
 ///
 /// Each endpoint is a locality of its own, because gRPC ignores weights within a locality.
-pub(crate) fn endpoints(id: &ServiceId, serving: &Serving) -> Option<Bytes> {
+pub(crate) fn endpoints(
+    id: &ServiceId,
+    serving: &Serving,
+    mut fallbacks: Fallbacks<'_>,
+) -> Option<Bytes> {
     // Clients reject weights whose sum exceeds 32 bits.
     let total: u64 = serving.served().map(|(_, endpoint)| u64::from(endpoint.weight)).sum();
     let divisor = u32::try_from((total >> 31) + 1).unwrap_or(u32::MAX);
@@ -131,13 +136,21 @@ pub(crate) fn endpoints(id: &ServiceId, serving: &Serving) -> Option<Bytes> {
         let (known, new): (Vec<_>, Vec<_>) = addresses.partition(|one| places.contains_key(one));
         if !new.is_empty() {
             places.extend(new.iter().map(|address| (*address, localities.len())));
+            // Envoy keeps the old fallback of a known address unless its locality changes.
+            let mut sub_zone = vec![endpoint.name.to_string()];
+            let mut lb_endpoints = Vec::new();
+            for address in new {
+                let fallback = fallbacks.choose(address, pool, endpoint);
+                sub_zone.extend(fallback.as_ref().map(ToString::to_string));
+                lb_endpoints.push(lb_endpoint(address, fallback));
+            }
             localities.push(pb::LocalityLbEndpoints {
                 locality: Some(pb::Locality {
                     region: pool.region.as_ref().map(ToString::to_string).unwrap_or_default(),
                     zone: pool.name.to_string(),
-                    sub_zone: endpoint.name.to_string(),
+                    sub_zone: sub_zone.join(","),
                 }),
-                lb_endpoints: new.into_iter().map(lb_endpoint).collect(),
+                lb_endpoints,
                 load_balancing_weight: Some(weight),
             });
         } else if let Some(address) = known.first() {
@@ -151,10 +164,17 @@ fn assignment(id: &ServiceId, endpoints: Vec<pb::LocalityLbEndpoints>) -> Bytes 
     field(Kind::Endpoints, &pb::ClusterLoadAssignment { cluster_name: id.to_string(), endpoints })
 }
 
-fn lb_endpoint(address: SocketAddr) -> pb::LbEndpoint {
+fn lb_endpoint(address: SocketAddr, fallback: Option<SocketAddr>) -> pb::LbEndpoint {
+    let additional = fallback.map(|it| pb::AdditionalAddress { address: Some(encode_address(it)) });
+    let endpoint = pb::Endpoint {
+        address: Some(encode_address(address)),
+        additional_addresses: additional.into_iter().collect(),
+    };
+    pb::LbEndpoint { endpoint: Some(endpoint) }
+}
+
+fn encode_address(address: SocketAddr) -> pb::Address {
     let port_value = Some(address.port().into());
     let socket_address = Some(pb::SocketAddress { address: address.ip().to_string(), port_value });
-    pb::LbEndpoint {
-        endpoint: Some(pb::Endpoint { address: Some(pb::Address { socket_address }) }),
-    }
+    pb::Address { socket_address }
 }

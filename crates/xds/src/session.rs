@@ -54,6 +54,7 @@ pub(crate) struct Session {
     client: Box<dyn Client>,
     /// The id that the client gives itself.
     node: Option<String>,
+    is_envoy: bool,
     catalog: Arc<Catalog>,
     subscriptions: BTreeMap<Kind, Subscription>,
     started: Instant,
@@ -80,6 +81,7 @@ impl Session {
             _permit: permit,
             client,
             node: None,
+            is_envoy: false,
             catalog,
             subscriptions: BTreeMap::new(),
             started: Instant::now(),
@@ -92,10 +94,16 @@ impl Session {
     pub(crate) fn handle(&mut self, request: &DiscoveryRequest) -> Result<(), Status> {
         if self.node.is_none() {
             self.node = request.node.as_ref().map(|node| quoted(&node.id));
+            self.is_envoy = request.node.as_ref().is_some_and(|it| it.user_agent_name == "envoy");
         }
         let Some(kind) = Kind::of(&request.type_url) else { return Ok(()) };
+        let has_own_clusters = !self.subscriptions.contains_key(&Kind::Cluster);
         let subscription = self.subscriptions.entry(kind);
-        let subscription = subscription.or_insert_with(|| Subscription::new(kind, request));
+        let subscription =
+            subscription.or_insert_with(|| Subscription::new(kind, request, self.is_envoy));
+        if has_own_clusters {
+            subscription.repeat_for_warming(request);
+        }
         subscription.handle(request, &self.catalog, &self.shared.subscriptions)
     }
 

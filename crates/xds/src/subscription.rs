@@ -5,7 +5,8 @@
 //!   client gets the newest state and costs no queue.
 //! - Endpoints are held back while the client's version is ahead in the service's group.
 //! - A resource is removed only if the agent is [certain](Subscription::is_certain).
-//! - Only changes are sent, so a rejected response is not repeated.
+//! - Only changes are sent, so a rejected response is not repeated. The exception is an Envoy that
+//!   [asks again](Subscription::repeat_for_warming).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -59,6 +60,10 @@ fn digest(value: impl Hash) -> u64 {
 #[derive(Debug)]
 pub(crate) struct Subscription {
     kind: Kind,
+    /// Envoy uses no new or edited cluster until it gets an assignment for it, even an empty one.
+    is_envoy: bool,
+    /// Services for which the client has got no endpoints, on this stream or an earlier one.
+    unassigned: BTreeSet<ServiceId>,
     /// Sorted.
     names: Vec<ServiceId>,
     /// Digest of the names as they were last requested, in any order.
@@ -89,9 +94,11 @@ pub(crate) struct Subscription {
 
 impl Subscription {
     /// Starts with a stream's first request of a type, which must then be [handled](Self::handle).
-    pub(crate) fn new(kind: Kind, request: &DiscoveryRequest) -> Self {
+    pub(crate) fn new(kind: Kind, request: &DiscoveryRequest, is_envoy: bool) -> Self {
         Self {
             kind,
+            is_envoy,
+            unassigned: BTreeSet::new(),
             names: Vec::new(),
             requested: 0,
             is_wildcard: kind == Kind::Cluster && request.resource_names.is_empty(),
@@ -131,6 +138,17 @@ impl Subscription {
             self.requested = requested;
         }
         Ok(())
+    }
+
+    /// Makes all assignments due if a request from Envoy is no reply to the last response.
+    ///
+    /// Envoy repeats its request when a cluster was edited, and does not say which one.
+    pub(crate) fn repeat_for_warming(&mut self, request: &DiscoveryRequest) {
+        let is_reply =
+            self.awaited.is_some() && request.response_nonce.parse() == Ok(self.responses);
+        if self.is_envoy && self.kind == Kind::Endpoints && !is_reply {
+            self.due.extend(self.names.iter().cloned());
+        }
     }
 
     fn note_ack(&mut self, sent: &[ServiceId]) {
@@ -181,10 +199,16 @@ impl Subscription {
         let has = |id: &ServiceId| names.binary_search(id).is_ok();
         self.due.retain(has);
         self.rejected.retain(has);
+        self.unassigned.retain(has);
         self.unserved.retain(|id, _| has(id));
         if self.kind == Kind::Endpoints {
             let is_new = |id: &&ServiceId| self.names.binary_search(id).is_err();
             self.due.extend(names.iter().filter(is_new).cloned());
+            let is_resumed =
+                self.names.is_empty() && self.responses == 0 && !self.version.is_empty();
+            if !is_resumed {
+                self.unassigned.extend(names.iter().filter(is_new).cloned());
+            }
             self.note_ack(&[]);
         }
         // Envoy does not acknowledge a response that arrives after its last name is gone.
@@ -262,22 +286,31 @@ impl Subscription {
             if is_alone && !sent.is_empty() {
                 continue;
             }
+            let is_warming = self.is_envoy && self.unassigned.contains(id);
             let (part, unserved) = match source.entry(id) {
                 Ok(entry) if self.version.is_ahead_in(entry.group, &source.catalog.version) => {
                     continue;
                 }
-                Ok(Entry { endpoints: None, .. }) => (None, Some(Unserved::Unresolved)),
+                Ok(Entry { endpoints: None, .. }) => {
+                    (is_warming.then(|| resources::no_endpoints(id)), Some(Unserved::Unresolved))
+                }
                 Ok(entry) => {
-                    (entry.endpoints.clone(), entry.is_exclusive.then_some(Unserved::Exclusive))
+                    let dual_stack = entry.dual_stack.as_ref().filter(|_| self.is_envoy);
+                    let part = dual_stack.or(entry.endpoints.as_ref()).cloned();
+                    (part, entry.is_exclusive.then_some(Unserved::Exclusive))
                 }
                 Err(_) if !is_certain => continue,
                 // A client without a version has no endpoints that would have to be removed.
                 Err(why) => {
-                    ((!self.version.is_empty()).then(|| resources::no_endpoints(id)), Some(why))
+                    let is_needed = is_warming || !self.version.is_empty();
+                    (is_needed.then(|| resources::no_endpoints(id)), Some(why))
                 }
             };
             settled.push((id.clone(), unserved));
             let Some(part) = part else { continue };
+            if unserved.is_none() {
+                self.unassigned.remove(id);
+            }
             sent.push(id.clone());
             parts.push(part);
             if is_alone || sent.len() == MAX_BATCH {

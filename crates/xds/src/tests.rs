@@ -1,5 +1,7 @@
 //! The protocol, seen by a client that the test scripts. `tests/proxies` has the real clients.
 
+mod envoy;
+
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -169,7 +171,7 @@ impl Agent {
 
 fn request(kind: Kind, names: &[&str]) -> pb::DiscoveryRequest {
     pb::DiscoveryRequest {
-        node: Some(pb::Node { id: "edge-1".into() }),
+        node: Some(pb::Node { id: "edge-1".into(), ..Default::default() }),
         resource_names: names.iter().map(|name| Bytes::from(name.to_string())).collect(),
         type_url: kind.url().into(),
         ..Default::default()
