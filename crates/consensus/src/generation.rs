@@ -5,7 +5,7 @@
 //! or report any more, whenever they come back.
 //!
 //! ```text
-//! 0 ──recovery ordered: durable──▶ T, with the order ──next start: the log has it──▶ T
+//! 0 ──recovery ordered: durable──▶ T, with the order ──the log has it──▶ T
 //! 0 ──told by a member of T──▶ 0, superseded by T: takes part in nothing ──T has kept it──▶ T
 //! 0 ──nothing stored, and asked to join by T──▶ T
 //! 0 ──a restore of T is staged, and ordered or heard of──▶ T ([`restoration`](crate::restoration))
@@ -187,6 +187,11 @@ impl CurrentGeneration {
             stored.superseded_by = None;
             stored.recovery = Some(recovery);
         })
+    }
+
+    /// Sends and accepts messages in the generation of the ordered recovery from now on.
+    pub(crate) fn enter_ordered(&self) {
+        self.number.store(self.lock().number, Ordering::SeqCst);
     }
 
     /// The log has what was ordered.

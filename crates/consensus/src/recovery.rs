@@ -4,9 +4,9 @@
 //! … last entry │ rules that know recoveries │ membership: the survivor votes, kept members learn │ RecoverGroup: who, when, why
 //! ```
 //!
-//! The order was made durable while the group ran ([`CurrentGeneration::order`](crate::generation::CurrentGeneration::order)). The next
-//! start carries it out before Raft opens the log: it writes the entries in one step, as a leader of a later term would
-//! have. Everything that was in the log stays, agreed on or not, because a lost member may have acknowledged it. Raft
+//! The order was made durable while the group ran ([`CurrentGeneration::order`](crate::generation::CurrentGeneration::order)). The running
+//! Raft then receives the entries as if from a leader of a later term; failing that, the next start writes them before Raft
+//! opens the log. Everything that was in the log stays, agreed on or not, because a lost member may have acknowledged it. Raft
 //! then finds itself the only voter, leads, and applies all.
 //!
 //! Invariant: the power may fail at any point. Without the order nothing has happened; with it, every start completes it,
@@ -20,18 +20,25 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use holdfast_state::{Actor, Command, Entry};
 use holdfast_types::AgentId;
 use openraft::EntryPayload;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::entry::RaftEntry as _;
+use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use openraft::vote::{RaftLeaderId as _, RaftVote as _};
 use openraft_rt::{AsyncRuntime, Oneshot};
 
 use crate::codec::record::{NodeMessage, node_message, node_of};
 use crate::codec::{decode, encode};
+use crate::generation::CurrentGeneration;
+use crate::group::Raft;
 use crate::log_store::LogStore;
 use crate::rt::Rt;
 use crate::types::{Blob, LogId, Membership, NodeRecord, RaftEntry, Types, Vote};
 
 type LeaderId = openraft::alias::LeaderIdOf<Types>;
+
+/// The sender of the entries that a running Raft receives. No agent has this id.
+const NO_AGENT: u64 = 0;
 
 /// What is ordered.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -120,6 +127,36 @@ impl Recovery {
         ])
     }
 
+    fn entries(&self, leader: LeaderId, first: u64) -> Result<Vec<RaftEntry>> {
+        let leader_id = leader.to_committed();
+        let payloads = (first..).zip(self.payloads()?);
+        Ok(payloads
+            .map(|(index, payload)| RaftEntry::new(LogId { leader_id, index }, payload))
+            .collect())
+    }
+
+    /// Appends it through a running Raft, from which the caller keeps all messages of peers.
+    ///
+    /// Errors: the group has to be restarted, which completes the recovery.
+    pub(crate) async fn carry_out_running(
+        &self,
+        raft: &Raft,
+        log: &LogStore,
+        generation: &CurrentGeneration,
+    ) -> Result<()> {
+        let term = raft.metrics().borrow_watched().current_term;
+        let leader = LeaderId::new(term + 1, NO_AGENT);
+        // A former leader steps down first, so that the end of the log no longer moves.
+        append(raft, leader, None, Vec::new()).await?;
+        let known = raft.metrics().borrow_watched().last_log_index;
+        let last = log.last_id().filter(|last| Some(last.index) >= known);
+        let last = last.ok_or_else(|| Error::other("the log ends before the snapshot"))?;
+        generation.enter_ordered();
+        append(raft, leader, Some(last), self.entries(leader, last.index + 1)?).await?;
+        generation.settle()?;
+        raft.trigger().elect(false).await.map_err(|error| Error::other(error.to_string()))
+    }
+
     /// Writes it into the log, unless it is there; durable when it returns.
     pub(crate) async fn carry_out(&self, log: &LogStore) -> Result<()> {
         let mut log = log.clone();
@@ -134,15 +171,24 @@ impl Recovery {
         let written = last.map_or(0, |id| *id.leader_id);
         let leader = LeaderId::new(voted.max(written) + 1, self.survivor.0);
         log.save_vote(&Vote::from_leader_id(leader, true)).await?;
-        let payloads = (next..).zip(self.payloads()?);
-        let entries = payloads.map(|(index, payload)| {
-            let leader_id = leader.to_committed();
-            RaftEntry::new(LogId { leader_id, index }, payload)
-        });
         let (sender, durable) = <Rt as AsyncRuntime>::Oneshot::channel();
-        log.append(entries.collect::<Vec<_>>(), IOFlushed::signal(sender)).await?;
+        log.append(self.entries(leader, next)?, IOFlushed::signal(sender)).await?;
         durable.await.map_err(|_| Error::new(ErrorKind::BrokenPipe, "it did not reach the disk"))?
     }
+}
+
+/// Returns once the leader's term and the entries are durable.
+async fn append(
+    raft: &Raft,
+    leader: LeaderId,
+    prev_log_id: Option<LogId>,
+    entries: Vec<RaftEntry>,
+) -> Result<()> {
+    let vote = Vote::from_leader_id(leader, true);
+    let request = AppendEntriesRequest { vote, prev_log_id, entries, leader_commit: None };
+    let reply =
+        raft.append_entries(request).await.map_err(|error| Error::other(error.to_string()))?;
+    reply.map(drop).map_err(|error| Error::other(error.to_string()))
 }
 
 #[cfg(test)]

@@ -209,3 +209,24 @@ fn a_restore_with_an_invalid_option_writes_nothing() {
         assert!(!host.path("").exists());
     }
 }
+
+#[test]
+fn a_forced_recovery_of_the_global_group_leaves_the_region_group_running() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let _survivor = ns1.set_up("init");
+    let lost = [("ns2", "us"), ("ns3", "ap")].map(|(name, region)| {
+        Host::new(&sandbox, name, region).set_up("join --token-file ns1/join.token")
+    });
+    ns1.succeeds("region add eu");
+    ns1.shows("cluster status --in eu", " READY ");
+    // Each start of a group writes a new boot id there.
+    let identity = || fs::read(ns1.path("data/region/raft/identity")).expect("it exists");
+    let before = identity();
+    drop(lost);
+
+    ns1.shows("cluster recover --force-new-cluster --confirm holdfast", "continues alone");
+    ns1.succeeds("apply -f all.yaml");
+    ns1.shows("cluster status --in eu", " READY ");
+    assert_eq!(identity(), before);
+}

@@ -107,11 +107,19 @@ impl LeaseRenewer {
     /// Acknowledges withdrawals and reports their expiry, until the group ends on this agent.
     async fn keep_withdrawing(&self) {
         let (mut views, mut statuses) = (self.group.steady_view(), self.group.status());
-        let (begun, mut watch) = (Instant::now(), LeaseWatch::new(self.me));
+        let mut begun = Instant::now();
+        let mut watch = LeaseWatch::new(self.me);
+        let mut generations = (0, 0);
         let is_leader = |status: &GroupStatus| status.role == RaftRole::Leader;
         loop {
             let view = views.borrow_and_update().clone();
             let leads = is_leader(&statuses.borrow());
+            // Entries that a forced recovery lost may have given leases, so every wait starts over.
+            let current = (self.group.generation(), view.answers.generation);
+            if std::mem::replace(&mut generations, current) != current {
+                begun = Instant::now();
+                watch = LeaseWatch::new(self.me);
+            }
             watch.see(&view.authorizations, view.members_left, begun.elapsed());
             let grants = watch.to_expire(begun.elapsed());
             if leads && !grants.is_empty() {

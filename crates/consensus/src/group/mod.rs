@@ -124,6 +124,8 @@ struct Inner {
     rules: Rules,
     /// True once people and programs may propose changes.
     is_open: watch::Sender<bool>,
+    /// Shared while Raft handles a peer's message, and exclusive during a forced recovery.
+    raft_access: tokio::sync::RwLock<()>,
     /// Cancelled when the group has to be started again.
     renewal: CancellationToken,
     stop: CancellationToken,

@@ -1,9 +1,10 @@
 //! Recovers a group that has lost its majority for good: one survivor goes on as its only voter.
 //!
 //! ```text
-//! ask the others ─▶ no quorum, nobody has more ─▶ the order is stored ─▶ the group starts again
-//!                                                              └▶ `recovery` writes the log
+//! ask the others ─▶ no quorum, nobody has more ─▶ the order is stored ─▶ `recovery` writes the log
 //! ```
+//!
+//! The group keeps running, because a restart of the global group would interrupt the region's too.
 //!
 //! | another member | is |
 //! |---|---|
@@ -12,6 +13,7 @@
 //! | any other, such as a silent voter | left out: it is [told so](super::removed_members), and stops for good |
 
 use std::collections::BTreeMap;
+use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -76,9 +78,9 @@ impl Group {
 
     /// Orders that this agent goes on as the only voter, and returns the new generation.
     ///
-    /// The order takes effect when the group is started again on the directory
-    /// ([`Group::renewal`]).
+    /// If the running group cannot carry the order out, it asks for a restart ([`Group::renewal`]).
     pub async fn recover_alone(&self, order: RecoveryOrder) -> Result<u64, RecoverError> {
+        let checked_in = self.generation();
         let (survivor, members) = self.members_to_recover()?;
         let others = members.iter().filter(|(id, ..)| *id != survivor);
         let asks = others.map(|(id, node, voter)| self.ask_of(*id, node, *voter));
@@ -97,6 +99,11 @@ impl Group {
         }
         let node = members.into_iter().find(|(id, ..)| *id == survivor);
         let (_, node, _) = node.ok_or(RecoverError::NoMember)?;
+        let _exclusive = self.0.raft_access.write().await;
+        if self.generation() != checked_in {
+            let generation = self.generation();
+            return Err(RecoverError::Recovered { id: survivor, name: node.name, generation });
+        }
         let RecoveryOrder { request_id, actor, reason, .. } = order;
         let group_time = self.view().borrow().answers.at;
         let at = self.0.link.clocks.agreed(group_time);
@@ -109,10 +116,27 @@ impl Group {
         let command = Command::RecoverGroup { generation, survivor, left_out, reason };
         let entry = Entry { at, request_id, actor, command, digest: None };
         let recovery = Recovery::new(survivor, node, learners, entry);
-        self.0.link.generation.order(recovery).map_err(RecoverError::Storage)?;
+        self.0.link.generation.order(recovery.clone()).map_err(RecoverError::Storage)?;
         tracing::warn!(generation, "this agent continues as the only voter, as requested");
-        self.0.renewal.cancel();
+        // The order is completed also if the caller gives up.
+        let restart = self.renewal().drop_guard();
+        match self.recover_running(&recovery).await {
+            Ok(()) => drop(restart.disarm()),
+            Err(error) => tracing::warn!(%error, "the group restarts to complete the recovery"),
+        }
         Ok(generation)
+    }
+
+    async fn recover_running(&self, recovery: &Recovery) -> io::Result<()> {
+        let generation = &self.0.link.generation;
+        let proposer = self.proposer().map_err(io::Error::other)?;
+        let log = self.0.log.as_ref().filter(|_| !generation.is_superseded());
+        let log = log.ok_or_else(|| io::Error::other("another recovery left this agent behind"))?;
+        let busy = |_| io::Error::other("a membership change is in progress");
+        let _membership = proposer.changing.try_lock().map_err(busy)?;
+        recovery.carry_out_running(&proposer.raft, log, generation).await?;
+        self.0.link.dismissed.forget();
+        Ok(())
     }
 
     /// The token that is cancelled when the group has to be started again on its directory.

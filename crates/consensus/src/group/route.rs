@@ -128,7 +128,11 @@ impl Group {
         let mut ambiguous = false;
         let mut hint = None;
         let mut stopped = None;
-        while Instant::now() < until {
+        let generation = self.generation();
+        // What a leader decided before a forced recovery, such as that a lease has expired, is void.
+        let is_leader_decision =
+            matches!(&request, Request::Propose(it) if is_leaders_own(&it.actor, &it.command));
+        while Instant::now() < until && !(is_leader_decision && self.generation() != generation) {
             let raft = match self.raft() {
                 Ok(raft) => raft,
                 Err(why) => {

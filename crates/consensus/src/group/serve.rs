@@ -25,6 +25,7 @@ use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason, Send
 use holdfast_wire::{command, outcome};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::vote::RaftLeaderId as _;
+use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 use super::lease_reads::decode_read;
@@ -191,6 +192,7 @@ impl Group {
             MessageKind::Propose => Box::pin(self.answer_proposal(message.from, &body)).await,
             MessageKind::ReadIndex => Ok(Box::pin(self.answer_read(&body)).await),
             kind if is_raft(kind) => {
+                let _access = self.share_raft(&message)?;
                 let raft = self.ready(&message)?;
                 let call = self.check_directories(&message)?;
                 self.answer_raft(raft, &message, &call).await
@@ -282,6 +284,7 @@ impl Group {
         }
         let meta = codec::decode_meta(&call.meta).map_err(malformed)?;
         let snapshot = RaftSnapshot { meta, snapshot: body };
+        let _access = self.share_raft(&head)?;
         let reply = raft.install_full_snapshot(vote, snapshot).await.map_err(internal)?;
         self.0.heard.now();
         Ok(rpc::encode_vote_only(&reply.vote).into())
@@ -353,6 +356,14 @@ impl Group {
             return refuse(RefusalReason::UnknownGroup, text);
         }
         self.check_generation(message)
+    }
+
+    /// Delays a forced recovery until Raft has handled this message, which could overwrite its entries.
+    fn share_raft(&self, message: &Message) -> Result<RwLockReadGuard<'_, ()>, PeerRefusal> {
+        let busy = |_| PeerRefusal::new(RefusalReason::Busy, "the group is being recovered");
+        let access = self.0.raft_access.try_read().map_err(busy)?;
+        self.check_generation(message)?;
+        Ok(access)
     }
 
     /// Returns Raft. Errors: this member does not take part yet.

@@ -378,6 +378,7 @@ impl Parts {
             boot,
             rules: rules.expect("they are noted at each start"),
             is_open: watch::Sender::new(is_open),
+            raft_access: tokio::sync::RwLock::default(),
             renewal,
             stop,
         }))

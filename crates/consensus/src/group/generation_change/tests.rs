@@ -35,10 +35,9 @@ async fn order(cluster: &Cluster, survivor: u64, lose_more: bool) -> u64 {
     cluster.group(survivor).recover_alone(order).await.expect("most are lost")
 }
 
-async fn recover(cluster: &mut Cluster, survivor: u64, lose_more: bool) -> u64 {
+async fn recover(cluster: &Cluster, survivor: u64, lose_more: bool) -> u64 {
     let generation = order(cluster, survivor, lose_more).await;
-    cluster.stop(survivor).await;
-    cluster.start(survivor).await;
+    cluster.wait_view(survivor, |view| view.answers.generation == generation).await;
     cluster.leader_among(&[survivor]).await;
     generation
 }
@@ -56,7 +55,7 @@ async fn living_members_run_on_and_the_old_majority_stays_out() {
     let (mut cluster, [leader, second, third, survivor, voter]) = formed().await;
     let lost = [leader, second, third];
     lost.into_iter().for_each(|id| cluster.kill(id));
-    let generation = recover(&mut cluster, survivor, false).await;
+    let generation = recover(&cluster, survivor, false).await;
     cluster.declare(survivor, 2).await;
     for id in [voter, LEARNER] {
         cluster.wait_view(id, |view| view.zones.len() == 2).await;
@@ -82,10 +81,10 @@ async fn living_members_run_on_and_the_old_majority_stays_out() {
 
 #[tokio::test(start_paused = true)]
 async fn an_old_majority_that_reaches_no_new_member_stops_when_it_hears_of_them() {
-    let (mut cluster, [leader, second, third, survivor, _]) = formed().await;
+    let (cluster, [leader, second, third, survivor, _]) = formed().await;
     let lost = [leader, second, third];
     cluster.net.isolate(&lost);
-    let generation = recover(&mut cluster, survivor, true).await;
+    let generation = recover(&cluster, survivor, true).await;
     cluster.group(leader).hear_of(0);
     cluster.declare(leader, 2).await;
     cluster.group(leader).hear_of(generation);
@@ -105,7 +104,7 @@ async fn a_member_with_entries_that_the_survivor_lacks_gives_them_up() {
     }
     [leader, second, third].into_iter().for_each(|id| cluster.kill(id));
     cluster.net.heal();
-    recover(&mut cluster, survivor, true).await;
+    recover(&cluster, survivor, true).await;
     for id in [voter, LEARNER] {
         renew(&mut cluster, id).await;
     }
@@ -118,6 +117,15 @@ async fn a_member_with_entries_that_the_survivor_lacks_gives_them_up() {
     }
     cluster.declare(survivor, 22).await;
     cluster.agree().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_learner_recovers_the_group_without_a_restart() {
+    let (mut cluster, voters) = formed().await;
+    voters.into_iter().for_each(|id| cluster.kill(id));
+    recover(&cluster, LEARNER, false).await;
+    cluster.declare(LEARNER, 2).await;
+    assert!(!cluster.group(LEARNER).renewal().is_cancelled());
 }
 
 /// The old voters were only cut off, and decide with the learner at places that the recovered log has filled too.

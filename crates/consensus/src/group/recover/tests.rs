@@ -1,6 +1,7 @@
 //! A survivor goes on alone; whoever was left behind stays out; others join.
 
 use std::collections::BTreeSet;
+use std::task::Poll;
 use std::time::Duration;
 
 use holdfast_state::cluster::membership::MembershipChange;
@@ -37,13 +38,17 @@ async fn bereaved() -> (Cluster, u64, [u64; 2]) {
     (cluster, survivor, [leader, dead])
 }
 
-/// Has the survivor go on alone, which starts it anew.
+/// Has the survivor go on alone. Only a group that has stopped needs a restart.
 async fn recover(cluster: &mut Cluster, survivor: u64, order: RecoveryOrder) -> u64 {
     let group = cluster.group(survivor).clone();
+    let has_stopped = cluster.status(survivor).role == RaftRole::Stopped;
     let generation = group.recover_alone(order).await.expect("nobody can go on but this one");
-    assert!(group.renewal().is_cancelled(), "the agent is told to start it anew");
-    cluster.stop(survivor).await;
-    cluster.start(survivor).await;
+    assert_eq!(group.renewal().is_cancelled(), has_stopped);
+    if has_stopped {
+        cluster.stop(survivor).await;
+        cluster.start(survivor).await;
+    }
+    cluster.wait_view(survivor, |view| view.answers.generation == generation).await;
     assert_eq!(cluster.leader_among(&[survivor]).await, survivor);
     generation
 }
@@ -113,6 +118,49 @@ async fn whoever_was_left_behind_stays_out_and_says_so() {
     for id in dead {
         cluster.wait_status(id, |status| status.role == RaftRole::Stopped).await;
         assert_eq!(cluster.view(id).zones.len(), 10);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_former_leader_does_not_carry_a_lease_expiry_into_the_recovered_group() {
+    let mut cluster = Cluster::formed(3).await;
+    let leader = cluster.leader().await;
+    cluster.raise_rules(leader).await;
+    others(leader).into_iter().for_each(|id| cluster.kill(id));
+    cluster.wait_status(leader, |status| !status.quorum_ok).await;
+    let group = cluster.group(leader).clone();
+    let expire = || {
+        let command = Command::ExpireLeases { grants: Vec::new() };
+        group.propose(None, Actor::system(), command)
+    };
+    let (earlier, _) = tokio::join!(expire(), recover(&mut cluster, leader, order()));
+    assert!(earlier.is_err(), "{earlier:?}");
+    expire().await.expect("the recovered group decides");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restart_completes_a_recovery_that_is_interrupted_at_any_step() {
+    for steps in 0.. {
+        let (mut cluster, survivor, _) = bereaved().await;
+        let group = cluster.group(survivor).clone();
+        let mut recovering = Box::pin(group.recover_alone(order()));
+        let mut left = steps;
+        let is_done = std::future::poll_fn(|context| {
+            let is_done = recovering.as_mut().poll(context).is_ready();
+            left -= i32::from(group.0.link.generation.recovery().is_some());
+            if is_done || left < 0 { Poll::Ready(is_done) } else { Poll::Pending }
+        });
+        if is_done.await {
+            assert!(steps >= 2, "both appends were interrupted");
+            return;
+        }
+        drop(recovering);
+        assert!(group.renewal().is_cancelled());
+        cluster.kill(survivor);
+        cluster.start(survivor).await;
+        cluster.declare(survivor, 11).await;
+        let view = cluster.view(survivor);
+        assert!(view.answers.generation > 0 && view.zones.len() == 11, "after {steps} steps");
     }
 }
 
