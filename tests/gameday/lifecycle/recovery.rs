@@ -84,6 +84,10 @@ pub(super) fn lose_quorum(world: &mut World) -> Result<()> {
     world.update_delegation()?;
     world.await_members()?;
     world.operator()?.sh(&check)?;
+    for (group, before) in world.workload.groups.iter().zip(&writers) {
+        let has_stayed = world.workload.writer(group)?.site == before.site;
+        ensure!(has_stayed, "the writer of {} failed over, although it was healthy", group.name);
+    }
     if let Some(intact) = world.workload.groups.get(1) {
         let kept_writing = world.workload.writer(intact)? == writers[1];
         ensure!(kept_writing, "the writer of {} stopped, although it had a quorum", intact.name);

@@ -12,6 +12,9 @@
 //! beat ──TTL──▶ silent, if the agent has been in contact for a TTL and is still heard
 //!         └───▶ held as it was ──TTL──▶ silent: the endpoint had time to connect elsewhere
 //! ```
+//!
+//! A forced recovery removes the lost agents from the view, while endpoints still try their addresses. So an endpoint
+//! that has not reported since is held for [`RECONNECT`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -24,7 +27,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::spec::CheckKind;
-use holdfast_types::{AgentId, CheckName, ServiceId, SharedMap};
+use holdfast_types::{AgentId, CheckName, ServiceId, SharedMap, Timestamp};
 use holdfast_wire::agent::encode_beats;
 use holdfast_wire::peer::{MessageKind, PeerRefusal, RefusalReason, WireError};
 use tokio::sync::Notify;
@@ -49,6 +52,11 @@ const SHORTEST: Duration = Duration::from_millis(5);
 /// How long the leader waits when nothing can fall silent.
 const IDLE: Duration = Duration::from_secs(1);
 
+/// The time in which a client with the default timeout tries all its addresses twice.
+const RECONNECT: Duration = Duration::from_secs(20);
+/// How long a forced recovery counts as recent, which includes a restart of the survivor.
+const RECENT_RECOVERY: Duration = Duration::from_secs(60);
+
 /// Takes beats in, and notices silence where this agent leads.
 #[derive(Debug)]
 pub(crate) struct Heartbeats {
@@ -72,6 +80,8 @@ struct Table {
     planned: Option<Instant>,
     /// The agents that endpoints are held for; `None` is whichever one they were connected to.
     missing: BTreeSet<Option<AgentId>>,
+    /// Whether the group was recently recovered by force.
+    is_recovered: bool,
 }
 
 /// The last report of an endpoint.
@@ -262,6 +272,7 @@ impl Heartbeats {
             let now = Instant::now();
             table.follow(&targets, now);
             table.forgive(now);
+            table.is_recovered = is_recent(self.group.generation(), self.group.time());
             for one in &watched {
                 let contact = |agent| self.hub.contact(term, agent);
                 let word = table.word(&one.target, one.ttl, contact, now);
@@ -321,6 +332,11 @@ impl Heartbeats {
     fn lock(&self) -> MutexGuard<'_, Table> {
         lock(&self.table)
     }
+}
+
+/// Whether a generation, which is the time of its recovery, has just begun.
+fn is_recent(generation: u64, now: Timestamp) -> bool {
+    generation != 0 && now < Timestamp(generation) + RECENT_RECOVERY
 }
 
 /// Whether the next leader would refuse the same.
@@ -396,6 +412,9 @@ impl Table {
             return HeartbeatStatus::Awaited(at + ttl);
         }
         let through = last.map(|beat| beat.through);
+        if self.is_recovered && last.is_none() && now < at + RECONNECT {
+            return HeartbeatStatus::Held { until: at + RECONNECT, through };
+        }
         let contact = contact(through);
         let until = at + 2 * ttl;
         if contact.at >= at.max(contact.since) + ttl {
@@ -490,7 +509,7 @@ fn watched(status: &ServiceStatus) -> Vec<Watched> {
 #[cfg(test)]
 mod tests {
     use holdfast_state::{Entry, State};
-    use holdfast_types::{GroupId, Timestamp};
+    use holdfast_types::GroupId;
 
     use super::*;
     use crate::testing;
@@ -635,5 +654,22 @@ mod tests {
         let (held, begun) = word(None, 0, 5, 6);
         assert_eq!(held, HeartbeatStatus::Held { until: begun + 2 * TTL, through: None });
         assert_eq!(word(None, 0, 5, 12).0, HeartbeatStatus::SilentWith(None));
+    }
+
+    #[test]
+    fn after_a_forced_recovery_an_endpoint_has_time_to_find_a_survivor() {
+        let begun = Instant::now();
+        let until = begun + RECONNECT;
+        let status = |table: &Table, now| {
+            table.word(&target(), TTL, |_| Contact { since: begun, at: now }, now)
+        };
+        let mut table = Table { since: Some(begun), is_recovered: true, ..Table::default() };
+        assert_eq!(status(&table, begun + TTL), HeartbeatStatus::Held { until, through: None });
+        assert_eq!(status(&table, until), HeartbeatStatus::Silent);
+        table.last.insert(target(), Beat { at: begun, through: AGENT });
+        assert_eq!(status(&table, begun + TTL), HeartbeatStatus::Silent, "it had found one");
+
+        assert!(is_recent(5, Timestamp(5) + RECONNECT));
+        assert!(!is_recent(5, Timestamp(5) + RECENT_RECOVERY) && !is_recent(0, Timestamp(5)));
     }
 }
