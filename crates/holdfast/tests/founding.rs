@@ -230,3 +230,15 @@ fn a_forced_recovery_of_the_global_group_leaves_the_region_group_running() {
     ns1.shows("cluster status --in eu", " READY ");
     assert_eq!(identity(), before);
 }
+
+#[test]
+fn doctor_reports_a_rotation_until_its_ca_is_removed() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let _agent = ns1.set_up("init");
+    let trusted = fs::read(ns1.path("ca.pem")).expect("it exists");
+    ns1.succeeds("ca rotate begin --dir ns1");
+    ns1.shows("doctor --quick", "a CA rotation is unfinished");
+    fs::write(ns1.path("ca.pem"), trusted).expect("writable");
+    ns1.shows("doctor --quick", "the earliest expires");
+}

@@ -327,6 +327,12 @@ impl Subject {
     }
 }
 
+/// Whether [`Authority::create`] or [`Authority::successor`] gives a CA of this cluster such a name.
+pub fn is_authority_name(name: &str, cluster: &str) -> bool {
+    name.strip_prefix("holdfast CA ")
+        .is_some_and(|rest| rest == cluster || rest.ends_with(&format!(" {cluster:.43}")))
+}
+
 /// Generates a private key in PEM, for [`Authority::certify`].
 pub fn new_key() -> Result<String, CaError> {
     Ok(KeyPair::generate().map_err(library)?.serialize_pem())

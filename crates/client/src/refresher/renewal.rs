@@ -34,6 +34,13 @@ pub(super) struct Renewal {
     failed_at: Option<Instant>,
 }
 
+/// The CAs that an agent trusts, and the one that signed its certificate.
+#[derive(Default)]
+struct Offer {
+    authorities: Vec<CertificateFacts>,
+    signer: Option<CertificateFacts>,
+}
+
 impl Renewal {
     pub(super) fn new(files: Arc<Following>, settings: &Settings) -> Self {
         let serial = files.material().certificate().serial.clone();
@@ -79,9 +86,9 @@ impl Renewal {
             self.files.reload().map_err(|error| Failure::error(error.to_string()))?;
         }
         // A rejected CA must not keep the certificate from being renewed.
-        let agents_signer = self.update_authorities(round).await;
-        self.renew_if_due(round, agents_signer.as_ref().ok().and_then(Option::as_ref)).await?;
-        agents_signer.map(drop)
+        let offer = self.update_authorities(round).await;
+        self.renew_if_due(round, offer.as_ref().ok().and_then(|it| it.signer.as_ref())).await?;
+        check_endorsed(&self.files.material(), &offer?.authorities)
     }
 
     async fn renew_if_due(
@@ -108,15 +115,15 @@ impl Renewal {
         stored
     }
 
-    /// Follows an agent's CAs, and returns the one that signed its certificate.
-    async fn update_authorities(&self, round: &Round) -> Result<Option<CertificateFacts>, Failure> {
+    /// Follows an agent's CAs, and returns them.
+    async fn update_authorities(&self, round: &Round) -> Result<Offer, Failure> {
         let client = round.client.apart();
         let material = self.files.material();
         let message = request(&material, true);
         let asked =
             rpc!(client.call_harmless("list the CAs"), credentials.renew_certificate(message));
         // Older agents refuse this, and the program itself reports an outage.
-        let Ok(response) = asked.await else { return Ok(None) };
+        let Ok(response) = asked.await else { return Ok(Offer::default()) };
         let offered = CertificateFacts::all_in(response.authorities.as_bytes(), "the response");
         let offered = offered.unwrap_or_default();
         let bundle = next_bundle(&material, &offered);
@@ -132,7 +139,9 @@ impl Renewal {
             let pem: String = bundle.iter().map(CertificateFacts::pem).collect();
             self.files.replace(&material, Part::Authorities, &pem)?;
         }
-        Ok(offered.into_iter().find(|one| one.fingerprint.to_string() == response.signer))
+        let signer =
+            offered.iter().find(|one| one.fingerprint.to_string() == response.signer).cloned();
+        Ok(Offer { authorities: offered, signer })
     }
 }
 
@@ -160,6 +169,24 @@ fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<Cert
     };
     let kept = trusted.iter().filter(|one| !is_retired(one));
     kept.chain(offered.iter().filter(is_new)).cloned().collect()
+}
+
+/// Errors: an agent trusts a later CA of the cluster, which this client will never add by itself.
+fn check_endorsed(material: &TlsMaterial, offered: &[CertificateFacts]) -> Result<(), Failure> {
+    let signer = material.signer();
+    let cluster = material.identity().cluster.as_deref().unwrap_or_default();
+    let skipped = offered.iter().find(|one| {
+        !material.authorities().contains(one)
+            && one.is_authority_of(cluster)
+            && signer.precedes(one, offered)
+            && !one.is_endorsed_by(signer)
+    });
+    let Some(skipped) = skipped else { return Ok(()) };
+    Err(Failure::error(format!(
+        "an agent offers {}, which the CA of this client has not endorsed; if you are rotating \
+         the CA, copy ca.pem to this client",
+        skipped.holder
+    )))
 }
 
 /// Asks every agent if need be, since only some hold the key of the right CA.
@@ -225,7 +252,10 @@ mod tests {
             ("an agent before drop", material(new, &[new]), vec![old, new], vec![new]),
             ("an empty response", material(new, &[old, new]), vec![], vec![old, new]),
         ] {
-            assert!(next_bundle(&own, &facts(offered)) == facts(expected), "{case}");
+            let offered = facts(offered);
+            assert!(next_bundle(&own, &offered) == facts(expected), "{case}");
+            let warns = matches!(case, "not endorsed" | "a retired key");
+            assert_eq!(check_endorsed(&own, &offered).is_err(), warns, "{case}");
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_ops::alert::{AlertFamily, AlertKey, Severity};
 use holdfast_state::access::expiry::Credential;
+use holdfast_wire::ca::is_authority_name;
 use holdfast_wire::pb::v1 as pb;
 
 use super::{Finding, Level, alerts, checks};
@@ -87,7 +88,10 @@ fn authorities(survey: &Survey, now: u64) -> Vec<Finding> {
             trusted.entry(&authority.fingerprint).or_insert((authority, BTreeSet::new()));
         names.insert(&node.name);
     }
-    let mut findings = Vec::new();
+    let all = trusted.values().map(|(authority, _)| *authority);
+    let own =
+        Vec::from_iter(all.filter(|ca| is_authority_name(&ca.holder, &survey.cluster.cluster)));
+    let mut findings = Vec::from_iter(unfinished_rotation(&own, &nodes));
     for (authority, names) in trusted.into_values() {
         let whose = format!("CA {}", authority.holder);
         findings.extend(ending(
@@ -103,6 +107,21 @@ fn authorities(survey: &Survey, now: u64) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Warns if the agents trust more than one of the cluster's own CAs.
+fn unfinished_rotation(own: &[&pb::CertificateInfo], nodes: &[&pb::Node]) -> Option<Finding> {
+    let describe = |ca: &&pb::CertificateInfo| {
+        let certificates = nodes.iter().filter_map(|node| node.certificate.as_ref());
+        let signed = certificates.filter(|one| one.signer == ca.fingerprint).count();
+        format!("{} (used by {})", ca.holder, humanize::count(signed, "agent"))
+    };
+    (own.len() > 1).then(|| {
+        let names = Vec::from_iter(own.iter().map(describe)).join(", ");
+        let next = "continue `holdfast ca rotate` on the host that began it; if that host is lost: \
+                    docs/guides/rotate-the-ca.md";
+        Finding::warning(CHECK, format!("a CA rotation is unfinished: agents trust {names}"), next)
+    })
 }
 
 #[cfg(test)]
