@@ -242,3 +242,19 @@ fn doctor_reports_a_rotation_until_its_ca_is_removed() {
     fs::write(ns1.path("ca.pem"), trusted).expect("writable");
     ns1.shows("doctor --quick", "the earliest expires");
 }
+
+#[test]
+fn a_reinstalled_first_host_that_ran_init_again_is_reported_as_another_cluster() {
+    let sandbox = Sandbox::new();
+    let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));
+    let first = ns1.set_up("init");
+    let _second = ns2.set_up("join --token-file ns1/join.token");
+    drop(first);
+    assert!(!text(&ns2.run("cluster status")).contains("two clusters"));
+    fs::remove_dir_all(ns1.path("")).expect("it exists");
+
+    let _reinstalled = ns1.set_up("init");
+    for line in ["cluster status", "doctor --quick --timeout 2s"] {
+        ns2.shows(line, "two clusters are named holdfast");
+    }
+}

@@ -1,8 +1,18 @@
 //! Detects agents that run separate clusters under one name.
 
+use futures_util::future::join_all;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::tls::presented_chain;
 
-use super::Survey;
+use super::{HEARD_WITHIN_MS, Member, PATIENCE, Survey};
+use crate::client::Client;
+
+/// How rustls reports a certificate that it rejects.
+const REJECTED: &str = "invalid peer certificate";
+
+/// What to do about a member's host that has another CA.
+pub(crate) const OTHER_CA_ADVICE: &str = "if `holdfast init` was run there again, stop that agent, \
+    which answers DNS without this cluster's data, and let it rejoin: docs/guides/maintain-a-cluster.md";
 
 /// How to end up with one cluster.
 pub(crate) const ADVICE: &str = "compare them with `holdfast status --endpoint HOST:PORT`; stop the \
@@ -18,6 +28,35 @@ pub(crate) fn conflict(survey: &Survey) -> Option<String> {
         describe(&survey.cluster)?,
         describe(rival)?
     ))
+}
+
+/// Describes each member's address at which an agent has this cluster's name and another CA.
+///
+/// Neither side accepts the other's certificate, so only the handshake shows this.
+pub(crate) async fn with_other_ca(client: &Client, survey: &Survey) -> Vec<String> {
+    let found =
+        survey.members.iter().map(|member| other_ca(client, &survey.cluster.cluster, member));
+    join_all(found).await.into_iter().flatten().collect()
+}
+
+async fn other_ca(client: &Client, cluster: &str, member: &Member) -> Option<String> {
+    let pb::Member { name, api_address, last_heard_ms, .. } = &member.listed;
+    let is_rejected = member.answer.as_ref().err()?.problems().any(|it| it.contains(REJECTED));
+    // If the cluster accepts it, this client's ca.pem is outdated.
+    let is_heard = last_heard_ms.is_some_and(|ago| ago <= HEARD_WITHIN_MS);
+    if !is_rejected || is_heard {
+        return None;
+    }
+    let own = client.connection().security.material()?;
+    let chain = presented_chain(api_address.parse().ok()?, client.within(PATIENCE)).await;
+    let is_same_name = chain.first()?.identity.as_ref()?.cluster.as_deref() == Some(cluster);
+    let is_ours = chain.iter().any(|one| own.authorities().iter().any(|ca| one.is_signed_by(ca)));
+    (is_same_name && !is_ours).then(|| {
+        format!(
+            "two clusters are named {cluster}, or a CA rotation missed a host: the agent at the \
+             address of {name} ({api_address}) has another CA"
+        )
+    })
 }
 
 fn leader(seen: &pb::GetClusterResponse) -> Option<&pb::Member> {

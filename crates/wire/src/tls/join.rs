@@ -13,7 +13,7 @@
 //! of at most 1 KiB follow the claim.
 
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -36,7 +36,7 @@ use tokio_rustls::{StartHandshake, TlsConnector};
 use super::material::{
     HANDSHAKE_TIMEOUT, Names, certificates, check_signer, private_key, provider,
 };
-use super::{Identity, TlsMaterial};
+use super::{CertificateFacts, Identity, TlsMaterial};
 use crate::pb::internal::v1::{Enrollment, JoinGrant, JoinRefusal, JoinReply};
 use crate::token::JoinSecret;
 
@@ -161,22 +161,40 @@ async fn exchange(
     }
 }
 
+/// Returns the certificates that a server presents, its own first, or none if it is unreachable.
+///
+/// They are unverified, and only for diagnosis: the handshake is aborted, and no data is sent.
+pub async fn presented_chain(address: SocketAddr, within: Duration) -> Vec<CertificateFacts> {
+    let verifier = Arc::new(Pinned::default());
+    drop(timeout(within, connect(address, verifier.clone(), b"h2")).await);
+    verifier.presented.get().cloned().unwrap_or_default()
+}
+
+async fn connect(
+    address: SocketAddr,
+    verifier: Arc<Pinned>,
+    protocol: &[u8],
+) -> std::io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
+    let mut config = ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .map_err(std::io::Error::other)?
+        .dangerous()
+        .with_custom_certificate_verifier(verifier)
+        .with_no_client_auth();
+    config.alpn_protocols = vec![protocol.to_vec()];
+    let connection = TcpStream::connect(address).await?;
+    let connector = TlsConnector::from(Arc::new(config));
+    connector.connect(ServerName::from(address.ip()), connection).await
+}
+
 async fn ask(
     address: SocketAddr,
     token: &JoinSecret,
     claim: &[u8; 32],
     request: Option<&Enrollment>,
 ) -> std::io::Result<JoinReply> {
-    let mut config = ClientConfig::builder_with_provider(provider())
-        .with_protocol_versions(&[&rustls::version::TLS13])
-        .map_err(std::io::Error::other)?
-        .dangerous()
-        .with_custom_certificate_verifier(Arc::new(Pinned(token.pin())))
-        .with_no_client_auth();
-    config.alpn_protocols = vec![request.map_or(PROTOCOL, |_| ENROLLING).to_vec()];
-    let connection = TcpStream::connect(address).await?;
-    let connector = TlsConnector::from(Arc::new(config));
-    let mut stream = connector.connect(ServerName::from(address.ip()), connection).await?;
+    let verifier = Arc::new(Pinned { authority: Some(token.pin()), ..Pinned::default() });
+    let mut stream = connect(address, verifier, request.map_or(PROTOCOL, |_| ENROLLING)).await?;
     stream.write_all(&[token.proof(), *claim].concat()).await?;
     if let Some(request) = request.map(Enrollment::encode_to_vec) {
         stream.write_u32(u32::try_from(request.len()).map_err(std::io::Error::other)?).await?;
@@ -211,8 +229,12 @@ fn unanswered(address: SocketAddr, error: &std::io::Error) -> JoinRefusal {
 }
 
 /// Takes agents of the authority with this fingerprint, at whatever address.
-#[derive(Debug)]
-struct Pinned(Hash);
+#[derive(Debug, Default)]
+struct Pinned {
+    /// Without one, every server is rejected.
+    authority: Option<Hash>,
+    presented: OnceLock<Vec<CertificateFacts>>,
+}
 
 impl ServerCertVerifier for Pinned {
     fn verify_server_cert(
@@ -225,12 +247,16 @@ impl ServerCertVerifier for Pinned {
     ) -> Result<ServerCertVerified, rustls::Error> {
         let shown = std::iter::once(leaf.clone().into_owned());
         let shown = shown.chain(others.iter().map(|one| one.clone().into_owned()));
-        let (pinned, chain): (Vec<_>, Vec<_>) = shown.partition(|one| Hash::of(one) == self.0);
+        let (pinned, chain): (Vec<_>, Vec<_>) =
+            shown.partition(|one| Some(Hash::of(one)) == self.authority);
+        self.presented
+            .get_or_init(|| chain.iter().filter_map(|one| CertificateFacts::of(one)).collect());
         let names = Names { cert: String::new(), key: String::new(), ca: String::new() };
         let now = Timestamp(now.as_secs().saturating_mul(1000));
         let is_agent = Identity::of(leaf).is_ok_and(|identity| identity.kind == ActorKind::Agent);
         let is_first = chain.first().is_some_and(|first| first.as_ref() == leaf.as_ref());
-        match is_agent && is_first && check_signer(&chain, &pinned, &names, now).is_ok() {
+        let is_signed = || !pinned.is_empty() && check_signer(&chain, &pinned, &names, now).is_ok();
+        match is_agent && is_first && is_signed() {
             true => Ok(ServerCertVerified::assertion()),
             false => Err(CertificateError::UnknownIssuer.into()),
         }

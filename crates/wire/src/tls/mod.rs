@@ -20,7 +20,7 @@ use std::path::PathBuf;
 
 pub use certificate_info::CertificateFacts;
 pub use identity::{Identity, IdentityError};
-pub use join::{JoinDesk, enroll, redeem_token};
+pub use join::{JoinDesk, enroll, presented_chain, redeem_token};
 pub(crate) use live::Dialler;
 pub use live::{ClientTls, LiveTls, ServerTls};
 pub use material::{TlsFiles, TlsMaterial};

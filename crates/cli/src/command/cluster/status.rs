@@ -30,8 +30,11 @@ pub(crate) struct Args {
 
 /// Asks every member.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let survey = survey(&session.client()?, false).await?;
-    session.out.page(&page(&survey, clock::now().0))?;
+    let client = session.client()?;
+    let survey = survey(&client, false).await?;
+    let others = rivals::with_other_ca(&client, &survey).await.into_iter();
+    let others = others.map(|text| format!("{text}; {}", rivals::OTHER_CA_ADVICE));
+    session.out.page(&page(&survey, clock::now().0).warnings(others))?;
     let well = survey.cluster.quorum
         && rivals::conflict(&survey).is_none()
         && survey.members.iter().all(|member| {

@@ -66,6 +66,12 @@ pub(super) fn members(survey: &Survey) -> Vec<Finding> {
     Finding::or_ok(findings, "members", format!("all {} respond", survey.members.len()))
 }
 
+/// Does a member's host run another cluster of the same name?
+pub(super) async fn other_clusters(client: &Client, survey: &Survey) -> Vec<Finding> {
+    let found = rivals::with_other_ca(client, survey).await.into_iter();
+    found.map(|text| Finding::bad("members", text, rivals::OTHER_CA_ADVICE)).collect()
+}
+
 /// Is there a leader, and how many voters may fall away?
 pub(super) fn quorum(survey: &Survey) -> Vec<Finding> {
     let cluster = &survey.cluster;

@@ -36,13 +36,14 @@ mod zones;
 use holdfast_ops::resource::Verb;
 use serde_json::{Value, json};
 
+use crate::client::Client;
 use crate::command::recovery::safety;
 use crate::command::zones::zone;
 use crate::exit::Exit;
 use crate::groups::GroupAdvice as _;
 use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
-use crate::survey::survey;
+use crate::survey::{Survey, survey};
 use crate::{clock, humanize};
 
 /// Arguments of `doctor`.
@@ -115,11 +116,7 @@ impl Finding {
 }
 
 /// Judges the overview of all services.
-async fn of_services(
-    source: &crate::client::Client,
-    has_records: bool,
-    now_ms: u64,
-) -> Vec<Finding> {
+async fn of_services(source: &Client, has_records: bool, now_ms: u64) -> Vec<Finding> {
     let overview = match services::overview(source).await {
         Ok(overview) => overview,
         Err(finding) => return vec![finding],
@@ -142,21 +139,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let survey = survey(&client, !args.quick).await?;
     let now = clock::now();
-    let mut findings = checks::members(&survey);
-    findings.extend(checks::quorum(&survey));
-    findings.extend(placement::judge(&client, &survey).await);
-    findings.extend(checks::changes(&survey));
-    findings.extend(checks::versions(&survey));
-    findings.extend(checks::readiness(&survey));
-    findings.extend(checks::disks(&survey));
-    findings.extend(checks::replicas(&survey));
-    findings.extend(evidence::judge(&survey));
-    findings.extend(single_sign_on::judge(&survey));
-    findings.extend(region_answers::judge(&survey));
-    findings.extend(xdp::judge(&survey));
-    findings.extend(providers::judge(&survey));
-    findings.extend(xds::judge(&survey));
-    findings.extend(offline::judge(&offline::ask(&client, &survey).await));
+    let mut findings = check_agents(&client, &survey).await;
     // Whoever is addressed first may be no member any more.
     let source = survey.source(&client);
     let source = source.as_ref().unwrap_or(&client);
@@ -192,6 +175,27 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     }
     session.out.page(&page(&survey.cluster.cluster, &findings))?;
     Ok(if args.exit_code { exit(&findings) } else { Exit::Success })
+}
+
+/// Checks the members, and what each reports about itself.
+async fn check_agents(client: &Client, survey: &Survey) -> Vec<Finding> {
+    let mut findings = checks::members(survey);
+    findings.extend(checks::other_clusters(client, survey).await);
+    findings.extend(checks::quorum(survey));
+    findings.extend(placement::judge(client, survey).await);
+    findings.extend(checks::changes(survey));
+    findings.extend(checks::versions(survey));
+    findings.extend(checks::readiness(survey));
+    findings.extend(checks::disks(survey));
+    findings.extend(checks::replicas(survey));
+    findings.extend(evidence::judge(survey));
+    findings.extend(single_sign_on::judge(survey));
+    findings.extend(region_answers::judge(survey));
+    findings.extend(xdp::judge(survey));
+    findings.extend(providers::judge(survey));
+    findings.extend(xds::judge(survey));
+    findings.extend(offline::judge(&offline::ask(client, survey).await));
+    findings
 }
 
 /// How the command ends with `--exit-code`. Checks for which the caller lacks the right do not count.
