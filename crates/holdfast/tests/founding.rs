@@ -168,7 +168,10 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     drop(lost);
 
     let first = ns2.set_up(RESTORE);
-    assert!(text(&ns2.configure(RESTORE)).contains("region eu is not restored yet"));
+    let repeated = text(&ns2.configure(RESTORE));
+    for warning in ["region eu is not restored yet", "is lost: resource changes"] {
+        assert!(repeated.contains(warning), "{repeated}");
+    }
     let ns3 = Host::new(&sandbox, "ns3", "eu");
     let second = ns3.set_up("join --token-file ns2/join.token --restore saved");
     let old_operator = Host { api: ns3.api, ..ns1 };

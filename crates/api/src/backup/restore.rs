@@ -11,7 +11,7 @@ use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::audit::chain::{Head, Link, Record};
 use holdfast_state::backup::restoration::check_pause;
-use holdfast_state::{Actor, Snapshot, State};
+use holdfast_state::{Actor, Snapshot, State, View};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::BACKUP_RESTORE;
 use holdfast_wire::Convert as _;
@@ -141,7 +141,7 @@ impl RestoreService for Restores {
         let before = backup.state.clone();
         let records = (!head.validate_only).then(|| records_in(body));
         let staged = self.0.deps.restorer.stage(backup, records).await.map_err(Refusal::from)?;
-        Ok(at(index, at_length(|| answer(staged, &before, &caller.actor))))
+        Ok(at(index, at_length(|| answer(staged, &before, &caller.actor, &self.0.latest()))))
     }
 
     async fn commit_restore(
@@ -167,38 +167,45 @@ fn records_in(parts: Parts) -> BackupRecords {
     records.boxed()
 }
 
-fn answer(staged: Staged, before: &Snapshot, actor: &Actor) -> pb::StageRestoreResponse {
+fn answer(
+    staged: Staged,
+    before: &Snapshot,
+    actor: &Actor,
+    current: &View,
+) -> pb::StageRestoreResponse {
+    let open_runs = before.runs.values().filter(|run| run.is_open());
+    let places = before.outbox.places.values();
+    let common = pb::StageRestoreResponse {
+        aborted_runs: open_runs.map(|run| run.id.0).collect(),
+        held_notifications: places.filter(|place| place.letter.is_some()).count() as u64,
+        ..Default::default()
+    };
     let (RestorePlace { generation, at, index, term }, mut state) = match staged {
         Staged::Ready(place, state) => (place, state),
         Staged::Already(generation) => {
             let place = Some(pb::RestorePlace { generation, ..Default::default() });
-            let restored_already = true;
-            return pb::StageRestoreResponse { place, restored_already, ..Default::default() };
+            let writers = writers(current);
+            return pb::StageRestoreResponse { place, restored_already: true, writers, ..common };
         }
     };
     let ask = Ask::new(Verb::Administer, "cluster", "members");
-    let denial = state.view().rights.check(actor, &ask).err().map(|why| why.to_string());
-    let places = before.outbox.places.values();
+    let view = state.view();
+    let denial = view.rights.check(actor, &ask).err().map(|why| why.to_string());
     pb::StageRestoreResponse {
         place: Some(pb::RestorePlace { generation, at_ms: at.0, index, term }),
-        restored_already: false,
         state_hash: state.hash().to_string(),
         denial: denial.unwrap_or_default(),
-        writers: writers(&state),
-        aborted_runs: before
-            .runs
-            .values()
-            .filter(|run| run.is_open())
-            .map(|run| run.id.0)
-            .collect(),
-        held_notifications: places.filter(|place| place.letter.is_some()).count() as u64,
+        writers: writers(&view),
+        ..common
     }
 }
 
-fn writers(state: &State) -> Vec<pb::DoubtedWriter> {
-    let data = state.snapshot();
-    let declared = data.authorizations.iter().filter(|(id, _)| data.services.contains_key(id));
-    let writers = declared.map(|(id, grant)| pb::DoubtedWriter {
+/// The exclusive services that wait for an operator to name their writer.
+fn writers(view: &View) -> Vec<pb::DoubtedWriter> {
+    let waiting = view.authorizations.iter().filter(|(id, grant)| {
+        view.services.contains_key(id) && grant.withdrawal.as_ref().is_some_and(|it| it.restored)
+    });
+    let writers = waiting.map(|(id, grant)| pb::DoubtedWriter {
         service: id.to_string(),
         endpoint: grant.holder.endpoint.to_string(),
     });

@@ -157,6 +157,18 @@ pub(crate) async fn whole(
     Ok(page(Ending::Restored, &staged))
 }
 
+/// Repeats the report of a finished restore; `None` if the agent does not continue from this backup.
+pub(crate) async fn earlier_report(
+    args: &Args,
+    backup: &Backup,
+    client: &Client,
+    agent: &pb::Member,
+) -> Option<Page> {
+    let offer = Offer::new(Arc::clone(&backup.series), &backup.state, args);
+    let answer = offer.check(client, agent).await.ok().filter(|it| it.restored_already)?;
+    Some(report::page(&offer, backup.state.snapshot(), Ending::Already, &answer, &[], true))
+}
+
 /// Errors: the backup has revoked a certificate that a member or this command shows.
 ///
 /// The empty cluster knows no revocation, so it would shut them out only after the restore.

@@ -54,9 +54,8 @@ pub(super) fn page(
              nothing changed"
         ),
     };
-    let mut warnings = Vec::new();
+    let mut warnings = warnings(offer, state, answer);
     if ending != Ending::Already {
-        warnings = self::warnings(offer, state, answer);
         warnings.extend(fewer_members(state, members).filter(|_| !joins_follow));
     }
     let data = json!({
@@ -140,7 +139,10 @@ fn warnings(offer: &Offer, state: &Snapshot, answer: &pb::StageRestoreResponse) 
         let held = answer.held_notifications;
         all.push(format!("pending notifications are held ({held}): holdfast alert notifications"));
     }
-    let now = answer.place.unwrap_or_default().at_ms;
+    let now = match answer.restored_already {
+        true => crate::clock::now().0,
+        false => answer.place.unwrap_or_default().at_ms,
+    };
     if let Some(lockdown) = state.elevations.lockdown.as_ref().filter(|one| one.expires_at.0 > now)
     {
         let end = humanize::moment(lockdown.expires_at.0);

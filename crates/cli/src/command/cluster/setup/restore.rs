@@ -58,6 +58,10 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
     let client = || super::client(&files, session);
     if awaits_data(&seen) {
         session.out.aside(&restore::whole(&options, global, client()?, None).await?);
+    } else if let Some(own) = seen.members.iter().find(|member| member.name == host.name)
+        && let Some(report) = restore::earlier_report(&options, global, &client()?, own).await
+    {
+        session.out.aside(&report);
     } else {
         progress("the cluster was restored before, and keeps its data");
     }
