@@ -224,10 +224,7 @@ impl StateMachine {
 
     /// Stops applying, for a reason that people have to act on; the first one stays.
     pub(crate) fn halt(&self, reason: String) {
-        tracing::error!(
-            reason,
-            "the group stops on this agent; DNS keeps answering from the last view"
-        );
+        tracing::error!(reason, "the group stops on this agent");
         self.stop_applying(reason);
     }
 
