@@ -113,11 +113,26 @@ fn write_in(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     if !is_ours(directory) {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
-    let mut draft = tempfile::NamedTempFile::new_in(directory)?;
+    let prefix = format!(".holdfast-draft-{}-{name}.", user());
+    let mut draft = tempfile::NamedTempFile::with_prefix_in(&prefix, directory)?;
     draft.write_all(text.as_bytes())?;
     draft.as_file().sync_all()?;
-    draft.persist(path(directory, name))?;
+    match draft.persist(path(directory, name)) {
+        Ok(_) => remove_drafts(directory, &prefix),
+        // A concurrent write has succeeded and removed this draft, so it counts as the later one.
+        Err(failed) if failed.error.kind() == io::ErrorKind::NotFound => {}
+        Err(failed) => return Err(failed.error),
+    }
     File::open(directory)?.sync_all()
+}
+
+/// Removes the drafts that killed processes have left, as far as possible.
+fn remove_drafts(directory: &Path, prefix: &str) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().starts_with(prefix) {
+            drop(fs::remove_file(entry.path()));
+        }
+    }
 }
 
 #[cfg(test)]
@@ -149,5 +164,15 @@ mod tests {
         fs::remove_file(&blocked[1]).unwrap();
         assert!(store.flush());
         assert_eq!(start().read("members").as_deref(), Some("a1"));
+    }
+
+    #[test]
+    fn a_write_removes_the_drafts_of_its_document_only() {
+        let dir = tempfile::tempdir().unwrap();
+        let draft = |name| dir.path().join(format!(".holdfast-draft-{}-{name}.a1B2c3", user()));
+        let drafts = [MEMBERS, "members-2"].map(draft);
+        drafts.iter().for_each(|path| fs::write(path, "").unwrap());
+        write_in(dir.path(), MEMBERS, "a1").unwrap();
+        assert_eq!(drafts.map(|path| path.exists()), [false, true]);
     }
 }
