@@ -122,6 +122,9 @@ fn a_joined_host_reaches_the_members_without_keeping_them_in_its_context() {
     assert!(context.contains(&format!("endpoints = [\"127.0.0.1:{}\"]", ns2.api)), "{context}");
     let members = sandbox.run("cluster members --context ns2/context.toml");
     assert!(members.status.success() && text(&members).contains("ns1"), "{}", text(&members));
+
+    let same_address = Host { name: "ns3", flags: ns2.flags.replace("ns2", "ns3"), ..ns2 };
+    refused(&same_address.configure("join --token-file ns1/join.token"), "--cancel --name ns2");
 }
 
 #[test]

@@ -5,8 +5,8 @@
 
 use std::net::SocketAddr;
 
-use holdfast_state::access::credentials::{CredentialChange, Invitation, JoinToken};
-use holdfast_state::cluster::membership::Member;
+use holdfast_state::access::credentials::{CredentialChange, Credentials, Invitation, JoinToken};
+use holdfast_state::cluster::membership::{Member, shared_address};
 use holdfast_types::hash::Hash;
 use holdfast_types::{AgentName, RegionName};
 use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, Subject};
@@ -41,8 +41,13 @@ impl JoinHandler {
             .map_err(|why| later(&format!("this agent cannot sign certificates: {why}")))?;
         if let (None, Some(reusable)) = (pending, reusable) {
             let invitation = self.invitation(&authority, &request, digest, reusable.voter)?;
+            let advice = reservation_advice(&known, &invitation.member).unwrap_or_default();
             self.propose(&request.name, CredentialChange::Enroll { token, claim, invitation })
-                .await?;
+                .await
+                .map_err(|refusal| JoinRefusal {
+                    next_step: refusal.next_step + &advice,
+                    ..refusal
+                })?;
         }
         let known = self.read().await?;
         let opened = known.token(&digest).ok_or_else(unknown)?;
@@ -55,9 +60,7 @@ impl JoinHandler {
         Ok(grant)
     }
 
-    async fn read(
-        &self,
-    ) -> Result<std::sync::Arc<holdfast_state::access::credentials::Credentials>, JoinRefusal> {
+    async fn read(&self) -> Result<std::sync::Arc<Credentials>, JoinRefusal> {
         let view = self.context.read(PATIENCE).await;
         Ok(view.map_err(|_| later("the agent has no quorum"))?.credentials.clone())
     }
@@ -98,6 +101,16 @@ impl JoinHandler {
             lasting: JoinToken::TO_FINISH,
         })
     }
+}
+
+/// Says how to free an address of this host, if another host's unfinished join reserves it.
+fn reservation_advice(known: &Credentials, host: &Member) -> Option<String> {
+    let mut invited = known.tokens.values().map(|token| &token.invitation.member);
+    let name =
+        &invited.find(|it| it.name != host.name && shared_address([it, host]).is_some())?.name;
+    Some(format!(
+        "; if the join of {name} was abandoned: holdfast cluster token --cancel --name {name}"
+    ))
 }
 
 fn invalid(why: impl std::fmt::Display) -> JoinRefusal {

@@ -229,11 +229,7 @@ async fn redeem(
         }
         let refusal = refusals.into_iter().min_by_key(|refusal| refusal.again).unwrap_or_default();
         if !refusal.again {
-            let cancel = address_holder(&refusal.problem).map(|name| {
-                format!("; if the join of {name} was abandoned: holdfast cluster token --cancel --name {name}")
-            });
-            let next = refusal.next_step + cancel.as_deref().unwrap_or_default();
-            return Err(Failure::new(Exit::Denied, refusal.problem).next(next));
+            return Err(Failure::new(Exit::Denied, refusal.problem).next(refusal.next_step));
         }
         if Instant::now() >= until {
             return Err(Failure::new(Exit::Unavailable, refusal.problem).next(
@@ -242,11 +238,6 @@ async fn redeem(
         }
         sleep(RETRY_EVERY).await;
     }
-}
-
-/// The member that has this host's address, if that is why the cluster refused.
-fn address_holder(problem: &str) -> Option<&str> {
-    problem.split_once(" is an address of ")?.1.split(' ').next()
 }
 
 /// Waits until the leader has closed this agent's one-time token, or placement forbids its vote.
