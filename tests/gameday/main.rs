@@ -30,6 +30,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use clap::Parser;
 use holdfast_tests::package::pack;
+use holdfast_tests::reaper::Reaper;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -70,6 +71,7 @@ fn main() -> Result<()> {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })?;
 
+    let _reaper = Reaper::for_process()?;
     let dir = tempfile::tempdir()?;
     let package = match args.package {
         Some(file) => file,

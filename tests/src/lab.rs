@@ -17,7 +17,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use crate::process::{must, run};
 
-const PREFIX: &str = "hftest";
+pub(crate) const PREFIX: &str = "hftest";
 /// Numbers the labs of this process.
 static LABS: AtomicU32 = AtomicU32::new(0);
 

@@ -40,6 +40,7 @@ pub mod poll;
 pub mod primary;
 pub mod process;
 pub mod python;
+pub mod reaper;
 pub mod recursor;
 pub mod regions;
 pub mod resolver;

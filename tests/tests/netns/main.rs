@@ -62,6 +62,7 @@ mod pools;
 mod power;
 mod production;
 mod propagation;
+mod reaper;
 mod recipes;
 mod recursors;
 mod rejoining;
