@@ -50,7 +50,8 @@ pub use error::{
 pub use files::replace_file;
 pub use founding::Founding;
 pub use group::{
-    Group, GroupPace, GroupStatus, LogEnd, MemberStatus, RaftRole, RecoveryOrder, RestorePlace,
+    Group, GroupPace, GroupStatus, LogEnd, MemberStatus, QuorumContact, RaftRole, RecoveryOrder,
+    RestorePlace,
 };
 pub use groups::Groups;
 pub use identity::Rules;

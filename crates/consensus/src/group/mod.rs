@@ -12,6 +12,7 @@ mod adaptive_timers;
 mod batches;
 mod bootstrap;
 mod clock;
+mod contact;
 mod generation_change;
 mod lease_reads;
 mod log_repair;
@@ -71,6 +72,7 @@ use crate::state_machine::StateMachine;
 use crate::types::Types;
 pub use adaptive_timers::GroupPace;
 pub(crate) use clock::Stamper;
+pub use contact::QuorumContact;
 pub(crate) use lease_reads::Renewals;
 pub(crate) use log_repair::perform;
 use propose::Proposer;
@@ -117,6 +119,8 @@ struct Inner {
     steady: watch::Receiver<Arc<View>>,
     /// The time until which this member does not take part in Raft.
     hold_until: Option<Instant>,
+    /// When the group started on this agent.
+    started: Instant,
     /// The group's label in metrics.
     label: String,
     /// The agent's boot.

@@ -366,6 +366,7 @@ impl Parts {
             _status_sender: sender,
             heard,
             rival: Heard::new(super::bootstrap::RIVAL_REMEMBERED),
+            started: Instant::now(),
             is_accidental: false.into(),
             denials: Denials::default(),
             samples: super::adaptive_timers::Samples::default(),

@@ -5,6 +5,7 @@ use holdfast_wire::command::Proposal;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::*;
+use crate::QuorumContact;
 
 /// The ten pairs of five voters; bit `n` of a set says that pair `n` has its link.
 const PAIRS: [(u64, u64); 10] =
@@ -75,4 +76,23 @@ async fn a_sample_of_link_sets_decides_exactly_with_a_quorum() {
 async fn every_link_set_decides_exactly_with_a_quorum() {
     // Only the 26 sets in which no two links meet have none.
     assert_eq!(try_sets(0..1024).await, 1024 - 26);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_isolated_leader_becomes_stale_while_the_others_stay_current() {
+    let cluster = Cluster::formed(3).await;
+    sleep(BOUND).await;
+    let leader = cluster.leader().await;
+    let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
+    others.iter().for_each(|other| cluster.net.part(leader, *other));
+    for _ in 0..200 {
+        sleep(Duration::from_millis(50)).await;
+        for other in &others {
+            assert_eq!(cluster.group(*other).contact(), QuorumContact::Recent);
+        }
+    }
+    assert_eq!(cluster.group(leader).contact(), QuorumContact::Lost);
+    cluster.net.heal();
+    sleep(5 * BOUND).await;
+    assert_eq!(cluster.group(leader).contact(), QuorumContact::Recent);
 }
