@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
-use holdfast_consensus::{LogEnd, RecoverError, RecoveryOrder};
+use holdfast_consensus::{LogEnd, QuorumContact, RecoverError, RecoveryOrder};
 use holdfast_failover::overrides::Order;
 use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_ops::resource::Resource;
@@ -78,6 +78,11 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// The group's time up to which this node knows the state: its last contact with a quorum.
     fn known_until(&self) -> Timestamp;
+
+    /// This node's contact with a quorum. The default suits a group that cannot lose it.
+    fn contact(&self) -> QuorumContact {
+        QuorumContact::Recent
+    }
 
     /// What a fixed time limit gets on top, because the members are far apart.
     fn leeway(&self) -> Duration {

@@ -21,6 +21,7 @@ pub(crate) mod refusal;
 pub(crate) mod request_body;
 mod request_digest;
 pub(crate) mod services;
+pub(crate) mod staleness;
 mod token_expiry;
 
 use std::future::Future;
@@ -53,6 +54,7 @@ use crate::server::context::{Context, Deps};
 use crate::server::grpc_errors::ExplainLayer;
 use crate::server::rate_limit::{Limiter, Rate};
 use crate::server::services::routes;
+use crate::server::staleness::StalenessLayer;
 use crate::server::token_expiry::TokenExpiryLayer;
 
 /// The largest request, in bytes.
@@ -171,6 +173,7 @@ pub async fn serve(
         .layer(empty_agent::EmptyAgentLayer(Arc::clone(&agreement)))
         .layer(RoutingLayer::new(&context, config.guests.clone()))
         .layer(AccessLayer::new(Arc::clone(&agreement), Arc::clone(&context.deps.offline), None))
+        .layer(StalenessLayer(Arc::clone(&agreement)))
         .layer(ExplainLayer)
         .layer(IntakeLayer::default())
         .service(routes(&context).prepare());

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use holdfast_proto::metadata::{
-    ABOUT_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA, GROUPS_METADATA,
-    INDEX_METADATA, NOTE_METADATA,
+    ABOUT_METADATA, ALLOW_STALE_METADATA, DECLARES_METADATA, EMERGENCY_METADATA, GROUP_METADATA,
+    GROUPS_METADATA, INDEX_METADATA, NOTE_METADATA, STALE_METADATA,
 };
 use prost::Message as _;
 use prost_reflect::MessageDescriptor;
@@ -16,10 +16,11 @@ use crate::methods::POOL;
 use crate::query;
 
 /// Request headers that are metadata of the same name, with their descriptions.
-pub(crate) const ROUTING: [(&str, &str); 3] = [
+pub(crate) const ROUTING: [(&str, &str); 4] = [
     (GROUP_METADATA, "The region group that handles the request, or `global`."),
     (ABOUT_METADATA, "Selects the group that owns an object, such as `service/shop`."),
     (DECLARES_METADATA, "Refuses the request if another group has this service."),
+    (ALLOW_STALE_METADATA, "`true` keeps a watch open at an agent without a quorum."),
 ];
 /// The request header with the deadline, in milliseconds.
 pub(crate) const TIMEOUT: &str = "holdfast-timeout-ms";
@@ -32,8 +33,14 @@ pub(crate) const NOTE_PREFIX: &str = "holdfast-note-";
 /// The response header with the id of a change.
 pub(crate) const REQUEST_ID: &str = "holdfast-request-id";
 /// Response metadata that becomes headers of the same name.
-const RESPONSE: [&str; 5] =
-    [INDEX_METADATA, GROUP_METADATA, GROUPS_METADATA, EMERGENCY_METADATA, "www-authenticate"];
+const RESPONSE: [&str; 6] = [
+    INDEX_METADATA,
+    STALE_METADATA,
+    GROUP_METADATA,
+    GROUPS_METADATA,
+    EMERGENCY_METADATA,
+    "www-authenticate",
+];
 
 pub(crate) fn change_note() -> MessageDescriptor {
     POOL.get_message_by_name("holdfast.v1.ChangeNote").expect("the public API has this message")

@@ -5,7 +5,7 @@ mod schemas;
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use holdfast_proto::metadata::DECLARES_METADATA;
+use holdfast_proto::metadata::{ALLOW_STALE_METADATA, DECLARES_METADATA};
 use prost_reflect::MessageDescriptor;
 use serde_json::{Map, Value, json};
 
@@ -138,6 +138,7 @@ fn note_headers() -> impl Iterator<Item = (String, prost_reflect::FieldDescripto
 fn header_references(method: &Method) -> Vec<Value> {
     let mut names: Vec<String> = ROUTING.iter().map(|(name, _)| (*name).to_owned()).collect();
     names.retain(|name| name != DECLARES_METADATA || method.rpc.name() == "ApplyService");
+    names.retain(|name| name != ALLOW_STALE_METADATA || method.is_event_stream());
     names.push(TIMEOUT.to_owned());
     if method.request_id_path().is_some() {
         names.push(IDEMPOTENCY_KEY.to_owned());

@@ -12,6 +12,10 @@ pub const GROUP_METADATA: &str = "holdfast-group";
 pub const ABOUT_METADATA: &str = "holdfast-about";
 /// In a request, a service that it declares, and that no other group may have.
 pub const DECLARES_METADATA: &str = "holdfast-declares";
+/// In a request, `true` keeps a watch open at an agent without a quorum.
+pub const ALLOW_STALE_METADATA: &str = "holdfast-allow-stale";
+/// In a response, `true` if the agent has no quorum, so that its state may be out of date.
+pub const STALE_METADATA: &str = "holdfast-stale";
 /// In a response, the log index that it includes.
 pub const INDEX_METADATA: &str = "x-holdfast-index";
 /// In a response, the names of the region groups, separated by commas, if there are any.

@@ -107,7 +107,8 @@ impl ApprovalService for Approvals {
         request: Request<pb::ListApprovalsRequest>,
     ) -> Result<Response<pb::ListApprovalsResponse>, Status> {
         let call = self.0.call(request)?;
-        let (view, caller) = (self.0.agreed(call.within).await?, &call.caller);
+        let view = self.0.view(call.body.consistency, call.within).await?;
+        let caller = &call.caller;
         let mut visible = view.approvals.values().filter(|one| is_visible(caller, one));
         let entries = match call.body.id {
             0 => visible.map(|one| entry(&view, caller, one)).collect(),

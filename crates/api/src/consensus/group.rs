@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_consensus::{
-    Attempts, ChangeError, Group, Member, MemberStatus, ProposeError, RaftRole, ReadError,
-    RecoverError, RecoveryOrder,
+    Attempts, ChangeError, Group, Member, MemberStatus, ProposeError, QuorumContact, RaftRole,
+    ReadError, RecoverError, RecoveryOrder,
 };
 use holdfast_failover::overrides::Order;
 use holdfast_failover::writer_lease::LeaseHolder;
@@ -92,6 +92,10 @@ impl Consensus for Group {
 
     fn time(&self) -> Timestamp {
         Self::time(self)
+    }
+
+    fn contact(&self) -> QuorumContact {
+        Self::contact(self)
     }
 
     fn leeway(&self) -> Duration {

@@ -21,6 +21,7 @@ use super::query::parameters;
 use super::{AGREED_WITHIN, Calls};
 use crate::monitoring::deploy_gate::{GateQuestion, risk_named, word};
 use crate::server::refusal::Refusal;
+use crate::server::staleness;
 
 pub(super) async fn check(
     State(calls): State<Arc<Calls>>,
@@ -33,7 +34,7 @@ pub(super) async fn check(
         return Err(Problem::wrong("security: the pass is recorded, so send the request as POST"));
     }
     let agreement = &*calls.deps.agreement;
-    agreement.read_index(AGREED_WITHIN).await.map_err(Refusal::from)?;
+    staleness::confirm(agreement, AGREED_WITHIN).await.map_err(Refusal::from)?;
     let view = calls.view_of(&caller, Some(&question.service))?;
     let answer = question.answer(&view, agreement.time(), agreement, AGREED_WITHIN).await?;
     let is_blocked = answer.decision() == pb::GateAnswer::Block;

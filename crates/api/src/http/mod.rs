@@ -65,6 +65,7 @@ use crate::server::ApiServerError;
 use crate::server::bearer::{api_token_actor, is_api_token};
 use crate::server::rate_limit::{Limiter, Rate};
 use crate::server::refusal::Refusal;
+use crate::server::staleness;
 use auth::{Caller, Callers};
 use connection_deadline::ConnectionDeadline;
 use error::Problem;
@@ -230,7 +231,9 @@ async fn identify(State(calls): State<Arc<Calls>>, mut request: Request, next: N
         return Problem::busy().into_response();
     }
     request.extensions_mut().insert(caller);
-    next.run(request).await
+    let mut response = next.run(request).await;
+    staleness::mark(&*calls.deps.agreement, response.headers_mut());
+    response
 }
 
 impl Calls {

@@ -30,6 +30,7 @@ use crate::server::context::{Context, Deps};
 use crate::server::grpc_errors::ExplainLayer;
 use crate::server::local::LocalApi;
 use crate::server::services::routes;
+use crate::server::staleness::StalenessLayer;
 
 /// How long the answers under way may take when a guest leaves.
 const LEAVING: Duration = Duration::from_secs(5);
@@ -163,7 +164,8 @@ fn services(context: &Context, heir: Arc<RbacSync>) -> Services {
     let Deps { agreement, offline, .. } = &context.deps;
     let access = AccessLayer::new(Arc::clone(agreement), Arc::clone(offline), Some(heir));
     let bounded = IntakeLayer::default().layer(routes(context).prepare());
-    BoxCloneSyncService::new(access.layer(ExplainLayer.layer(bounded)))
+    let marked = StalenessLayer(Arc::clone(agreement)).layer(ExplainLayer.layer(bounded));
+    BoxCloneSyncService::new(access.layer(marked))
 }
 
 /// While it lives, the global group's API is served.

@@ -36,6 +36,7 @@ use crate::server::local::LocalApi;
 use crate::server::rate_limit::Buckets;
 use crate::server::refusal::Refusal;
 use crate::server::request_digest::digest;
+use crate::server::staleness;
 
 /// Zones that come in parts and are put together at once, of all clients and of one: each may take many megabytes.
 pub(crate) const LARGE_ZONES: (usize, usize) = (4, 2);
@@ -225,7 +226,10 @@ impl Context {
             Ok(Consistency::Stale) => {}
             Ok(Consistency::Linearizable | Consistency::Unspecified) => {
                 let stale = "consistency STALE is answered without a quorum";
-                return Ok(self.read(within).await.map_err(|it| it.with("alternative", stale))?);
+                return Ok(self
+                    .confirmed(within)
+                    .await
+                    .map_err(|it| it.with("alternative", stale))?);
             }
             Err(_) => {
                 let problem = format!("there is no consistency {consistency}");
@@ -235,7 +239,14 @@ impl Context {
         Ok(self.latest())
     }
 
-    /// The view that includes everything that was acknowledged before. Errors: there is no quorum.
+    /// The view for a read that must not be stale. Errors: at once if this agent has no quorum.
+    pub(crate) async fn confirmed(&self, within: Duration) -> Result<Arc<View>, Refusal> {
+        let read = staleness::confirm(&*self.deps.agreement, within).await;
+        read.map_err(|error| self.unavailable(error))?;
+        Ok(self.latest())
+    }
+
+    /// As [`confirmed`](Self::confirmed), for a change, which waits for a quorum until its deadline.
     pub(crate) async fn agreed(&self, within: Duration) -> Result<Arc<View>, Status> {
         Ok(self.read(within).await?)
     }

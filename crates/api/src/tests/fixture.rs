@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_audit::{AuditLog, Config, MemoryStore};
-use holdfast_consensus::{LogEnd, RecoverError, RecoveryOrder};
+use holdfast_consensus::{LogEnd, QuorumContact, RecoverError, RecoveryOrder};
 use holdfast_failover::answers::Answers;
 use holdfast_failover::observation::Target;
 use holdfast_failover::overrides::Order;
@@ -66,6 +66,8 @@ pub(super) struct Replica {
     pub(super) renewals: Mutex<Vec<LeaseHolder>>,
     /// Whether it says that there is a quorum.
     pub(super) quorum: watch::Sender<bool>,
+    /// While it is lost, linearizable reads never return.
+    pub(super) contact: watch::Sender<QuorumContact>,
     /// What every proposal and every linearizable read is answered with, where there is something.
     pub(super) broken: Mutex<Option<AgreementError>>,
     pub(super) beats: Mutex<Vec<Target>>,
@@ -106,6 +108,7 @@ impl Replica {
             audit,
             at: AtomicU64::new(NOW.0),
             quorum: watch::Sender::new(true),
+            contact: watch::Sender::new(QuorumContact::Recent),
             broken: Mutex::default(),
             since_contact: Mutex::default(),
             renewals: Mutex::default(),
@@ -226,7 +229,14 @@ impl Consensus for Replica {
         self.read_index(within).await
     }
 
+    fn contact(&self) -> QuorumContact {
+        *self.contact.borrow()
+    }
+
     async fn read_index(&self, _: Duration) -> Result<u64, AgreementError> {
+        if self.contact() == QuorumContact::Lost {
+            std::future::pending::<()>().await;
+        }
         self.check()?;
         let mut state = self.state.lock().expect("not poisoned");
         if self.behind.swap(false, Ordering::Relaxed) {

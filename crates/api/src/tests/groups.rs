@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_consensus::QuorumContact;
 use holdfast_ops::alert::Severity;
 use holdfast_ops::incident::{IncidentChange, NewIncident};
 use holdfast_state::access::elevation::AccessChange;
@@ -17,6 +18,7 @@ use holdfast_types::{AgentId, GroupId};
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
+use holdfast_wire::pb::metadata::STALE_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::plan_service_client::PlanServiceClient;
@@ -33,6 +35,7 @@ use super::access::{binding, person, resource};
 use super::bearer::{bearing, create, revoke, uncertified, wish};
 use super::fixture::{Node, Replica, apply, apply_zone, deps, id, service};
 use super::refusals::check;
+use super::staleness::{drain, is_no_quorum};
 use super::traffic::{active, failover, force_up, send};
 use super::trust::{authority, material};
 use crate::consensus::{AgreementError, AgreementErrorKind, Consensus as _, GroupMember};
@@ -325,6 +328,23 @@ async fn the_certificate_of_an_agent_changes_a_region_only_at_that_agent() {
     check(&refused, Code::PermissionDenied, "PERMISSION_DENIED", "--in global");
     pause(own, pause_request()).await.expect("this is the way out of a lock-out");
     assert_eq!(pair.paused_by().as_deref(), Some("eu-1"));
+}
+
+#[tokio::test]
+async fn a_forwarded_watch_depends_only_on_the_quorum_of_its_own_group() {
+    let pair = Pair::start().await;
+    let mut client = RegistryServiceClient::new(pair.person(&pair.far, "root").await);
+    pair.global.quorum.send_replace(false);
+    pair.global.contact.send_replace(QuorumContact::Lost);
+    let watch = client.watch_services(in_eu(pb::WatchServicesRequest::default())).await;
+    let watch = watch.expect("the region has a quorum");
+    assert!(!watch.metadata().contains_key(STALE_METADATA));
+    pair.region.contact.send_replace(QuorumContact::Lost);
+    let end = drain("WatchServices", watch.into_inner()).await.expect_err("it has a reason");
+    assert!(is_no_quorum(&end), "{end:?}");
+    let stale = pb::GetServiceRequest { consistency: pb::Consistency::Stale.into(), ..shop() };
+    let response = client.get_service(in_eu(stale)).await.expect("it needs no quorum");
+    assert!(response.metadata().contains_key(STALE_METADATA));
 }
 
 #[tokio::test]

@@ -43,6 +43,7 @@ mod settings;
 mod shares;
 mod signing;
 mod slos;
+mod staleness;
 mod steering;
 mod summary;
 mod teams;

@@ -5,7 +5,7 @@ use pb::ApprovalDecision as Decision;
 use tonic::Code;
 
 use super::{Action, Plan, request_id};
-use crate::api::{Problem, rpc};
+use crate::api::{CONFIRMED, Problem, rpc};
 use crate::command::CommandLine;
 use crate::pages::approval_details;
 use crate::view::Field;
@@ -24,8 +24,8 @@ pub(super) async fn decide(visit: &Visit<'_>, decision: Decision) -> Result<Acti
         ),
     };
     let (form, id, api) = (&visit.query, visit.number("id")?, visit.named());
-    let mut found =
-        rpc!(api, approvals.list_approvals(pb::ListApprovalsRequest { group: 0, id })).await?;
+    let request = pb::ListApprovalsRequest { group: 0, id, consistency: CONFIRMED };
+    let mut found = rpc!(api, approvals.list_approvals(request)).await?;
     let gone = || Problem::new(Code::NotFound, format!("there is no request {id}"), "");
     let entry = found.entries.pop().ok_or_else(gone)?;
     let request = pb::DecideApprovalRequest {

@@ -6,7 +6,7 @@ use pb::ApprovalStatus as Status;
 use tonic::Code;
 
 use super::{Shown, paged, service_link, shortened};
-use crate::api::rpc;
+use crate::api::{STALE, rpc};
 use crate::command::CommandLine;
 use crate::view::{Cell, Grid, Link, Panel, Part, Screen, Shade, Style, Summary, time};
 use crate::visit::{Gathered, Visit};
@@ -14,7 +14,8 @@ use crate::visit::{Gathered, Visit};
 type Listed = Gathered<pb::ListApprovalsResponse>;
 
 pub(super) async fn list(visit: &Visit<'_>) -> Listed {
-    let mut all = visit.each(|api| rpc!(api, approvals.list_approvals(<_>::default()))).await;
+    let request = pb::ListApprovalsRequest { consistency: STALE, ..<_>::default() };
+    let mut all = visit.each(|api| rpc!(api, approvals.list_approvals(request))).await;
     // An agent of an earlier release holds no change back.
     all.problems.retain(|problem| problem.code != Code::Unimplemented);
     all

@@ -39,7 +39,7 @@ pub(super) async fn watch(
 ) -> Result<Response<Changes>, Status> {
     let service = service_id(&call.body.service)?;
     let endpoint: EndpointName = named("endpoint", &call.body.endpoint)?;
-    let view = context.agreed(call.within).await?;
+    let view = context.confirmed(call.within).await?;
     let actor = &call.caller.actor;
     let denied = |rejection| context.attester.refusal(actor, "WatchGuardCalls", rejection);
     let ask = Ask::to_run_calls(actor, &service, &endpoint).map_err(denied)?;

@@ -6,13 +6,14 @@ use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
-use crate::client::rpc;
+use crate::client::{approvals, rpc};
 use crate::command::resources::{diff, history};
 use crate::failure::Failure;
 use crate::humanize;
 use crate::manifest::{Manifest, spec_of};
 use crate::output::{Cell, Page, Table, json as data, shown};
 use crate::session::{Outcome, Session};
+use crate::stale_reads;
 
 /// Subcommands of `approval`.
 #[derive(Debug, clap::Subcommand)]
@@ -76,8 +77,12 @@ fn requester(request: &pb::ApprovalRequest) -> &str {
 }
 
 async fn requests(id: u64, session: &Session) -> Result<pb::ListApprovalsResponse, Failure> {
-    let (client, message) = (session.client()?, pb::ListApprovalsRequest { group: 0, id });
-    rpc!(client.call("read the approval requests"), approvals.list_approvals(message)).await
+    let client = session.client()?;
+    stale_reads::read(&client, "read the approval requests", false, async |channel, consistency| {
+        let message = pb::ListApprovalsRequest { group: 0, id, consistency };
+        approvals(channel).list_approvals(client.request(message)).await
+    })
+    .await
 }
 
 async fn list(all: bool, session: &Session) -> Outcome {

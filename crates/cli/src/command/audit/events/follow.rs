@@ -6,10 +6,12 @@
 use std::pin::pin;
 use std::time::Duration;
 
+use holdfast_wire::pb::metadata::ALLOW_STALE_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
+use tonic::metadata::MetadataValue;
 
-use crate::client::{Client, certificate_serial, renewal_of, rpc};
+use crate::client::{Client, audit, certificate_serial, renewal_of};
 use crate::clock;
 use crate::command::audit::list;
 use crate::events::line;
@@ -119,9 +121,13 @@ async fn stream(
     };
     let serial = certificate_serial(client);
     let mut renewed = pin!(renewal_of(serial.as_ref(), client));
-    let what = "follow the audit chain";
-    let mut records =
-        rpc!(client.call(what), audit.tail_records(message)).await.map_err(Interrupted::Refused)?;
+    let opened = client.call("follow the audit chain", async |channel| {
+        // `fallen_behind` leaves a stale member, but only for one that has a quorum.
+        let mut request = client.request(message.clone());
+        request.metadata_mut().insert(ALLOW_STALE_METADATA, MetadataValue::from_static("true"));
+        audit(channel).tail_records(request).await
+    });
+    let mut records = opened.await.map_err(Interrupted::Refused)?.value;
     let mut behind = pin!(fallen_behind(client));
     loop {
         let next = tokio::select! {

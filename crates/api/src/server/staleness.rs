@@ -1,0 +1,148 @@
+//! The rule for reads and streams at an agent without a quorum.
+//!
+//! | request | result |
+//! |---|---|
+//! | a read of the agent's own state | the response, with [`STALE_METADATA`] |
+//! | a read that a quorum must confirm | `NO_QUORUM`, without waiting for the deadline |
+//! | a watch | is refused or ends with `NO_QUORUM` |
+//!
+//! Each group has its own layer, so an isolated region keeps serving its own watches.
+
+use std::future::ready;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::stream::unfold;
+use holdfast_consensus::QuorumContact;
+use holdfast_wire::pb::metadata::{ALLOW_STALE_METADATA, STALE_METADATA};
+use http_body::{Body as _, Frame};
+use http_body_util::{BodyExt as _, StreamBody};
+use tonic::Status;
+use tonic::body::Body;
+use tonic::codegen::http::{HeaderMap, HeaderValue, Request, Response};
+use tonic::codegen::{BoxFuture, Service};
+use tower::Layer;
+
+use crate::consensus::{AgreementError, AgreementErrorKind, Consensus};
+use crate::server::refusal::Refusal;
+
+/// Longest time for which a read or a watch outlasts the agent's contact with a quorum.
+const CHECK_EVERY: Duration = Duration::from_millis(500);
+
+/// Waits until a quorum has confirmed the local view. Errors: at once if contact is lost.
+pub(crate) async fn confirm(
+    group: &dyn Consensus,
+    within: Duration,
+) -> Result<u64, AgreementError> {
+    tokio::select! {
+        biased;
+        read = group.read_index(within) => read,
+        () = contact_lost(group) => Err(no_quorum()),
+    }
+}
+
+/// Marks a response if the agent's state is stale.
+pub(crate) fn mark(group: &dyn Consensus, headers: &mut HeaderMap) {
+    if group.contact() != QuorumContact::Recent {
+        headers.insert(STALE_METADATA, HeaderValue::from_static("true"));
+    }
+}
+
+async fn contact_lost(group: &dyn Consensus) {
+    while group.contact() != QuorumContact::Lost {
+        tokio::time::sleep(CHECK_EVERY).await;
+    }
+}
+
+fn no_quorum() -> AgreementError {
+    AgreementError {
+        kind: AgreementErrorKind::NoQuorum,
+        message: "this agent has no quorum, so its state may be out of date".to_owned(),
+    }
+}
+
+fn end_of_watch() -> Status {
+    Refusal::from(no_quorum()).instead("resume at another agent".to_owned()).into()
+}
+
+/// Returns `true` for a watch that has to end when contact is lost.
+fn ends_without_quorum(request: &Request<Body>) -> bool {
+    match request.uri().path().strip_prefix("/holdfast.v1.") {
+        Some(
+            "AuditService/TailRecords"
+            | "RegistryService/WatchServices"
+            | "ResourceService/WatchResources",
+        ) => request.headers().get(ALLOW_STALE_METADATA).is_none_or(|value| value != "true"),
+        // Guards act on these, so they are never stale.
+        Some("AuthorizationService/WatchAuthorization" | "HookService/WatchGuardCalls") => true,
+        _ => false,
+    }
+}
+
+fn until_contact_lost(body: Body, group: Arc<dyn Consensus>) -> Body {
+    let frames = unfold(Some((body, group)), |open| async move {
+        let (mut body, group) = open?;
+        tokio::select! {
+            biased;
+            frame = body.frame() => return Some((frame?, Some((body, group)))),
+            () = contact_lost(&*group) => {}
+        }
+        let mut trailers = HeaderMap::new();
+        // If the status does not fit, the trailers stay empty and still end the stream.
+        let _ = end_of_watch().add_header(&mut trailers);
+        Some((Ok(Frame::trailers(trailers)), None))
+    });
+    Body::new(StreamBody::new(frames))
+}
+
+/// Adds [`Staleness`] to the services of one group.
+#[derive(Clone)]
+pub(crate) struct StalenessLayer(pub(crate) Arc<dyn Consensus>);
+
+impl<S> Layer<S> for StalenessLayer {
+    type Service = Staleness<S>;
+
+    fn layer(&self, inner: S) -> Staleness<S> {
+        Staleness { inner, group: Arc::clone(&self.0) }
+    }
+}
+
+/// A service that marks stale responses and ends stale watches.
+#[derive(Clone)]
+pub(crate) struct Staleness<S> {
+    inner: S,
+    group: Arc<dyn Consensus>,
+}
+
+impl<S> Service<Request<Body>> for Staleness<S>
+where
+    S: Service<Request<Body>, Response = Response<Body>>,
+    S::Future: Send + 'static,
+    S::Error: Send + 'static,
+{
+    type Response = Response<Body>;
+    type Error = S::Error;
+    type Future = BoxFuture<Response<Body>, S::Error>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        let must_end = ends_without_quorum(&request);
+        if must_end && self.group.contact() == QuorumContact::Lost {
+            return Box::pin(ready(Ok(end_of_watch().into_http())));
+        }
+        let group = Arc::clone(&self.group);
+        let responding = self.inner.call(request);
+        Box::pin(async move {
+            let mut response = responding.await?;
+            mark(&*group, response.headers_mut());
+            if must_end && !response.body().is_end_stream() {
+                return Ok(response.map(|body| until_contact_lost(body, group)));
+            }
+            Ok(response)
+        })
+    }
+}
