@@ -23,6 +23,8 @@ from traffic import GRPC_PORT, HTTP_PORT
 T = TypeVar("T")
 ROOT = Path(__file__).resolve().parents[2]
 AGENTS = {"a1": "127.0.0.11", "a2": "127.0.0.12", "a3": "127.0.0.13"}
+# The firewall recognizes an agent's outgoing connections by its group id.
+GROUP_IDS = {"a1": 6001, "a2": 6002, "a3": 6003}
 SITES = {"eu": "127.0.0.21", "us": "127.0.0.22"}
 # The name in the guide. Here it leaves out a2, so a test knows which agent a client moves to.
 XDS_NAME, XDS_PORT = "agents.example.com", 7446
@@ -155,7 +157,19 @@ class Lab:
             process.wait()
 
     def start_agent(self, name: str) -> None:
-        self.start(name, os.environ["HOLDFAST_BIN"], "agent", "--config", f"{name}.toml")
+        own_group = ["setpriv", "--regid", str(GROUP_IDS[name]), "--clear-groups"]
+        self.start(name, *own_group, os.environ["HOLDFAST_BIN"], "agent", "--config", f"{name}.toml")
+
+    @contextmanager
+    def partition(self, name: str) -> Iterator[None]:
+        """Separates an agent from its peers. Clients still reach it."""
+        rules = f"tcp dport 7443 ip daddr {AGENTS[name]} drop; tcp dport 7443 meta skgid {GROUP_IDS[name]} drop;"
+        table = f"table inet partition {{ chain out {{ type filter hook output priority 0; {rules} }}; }}\n"
+        subprocess.run(["nft", "-f", "-"], input=table, text=True, check=True)
+        try:
+            yield
+        finally:
+            subprocess.run(["nft", "delete table inet partition"], check=True)
 
     def start_traffic(self, name: str, *words: str, **env: str) -> Path:
         return self.start(name, sys.executable, str(ROOT / "tests/proxies/traffic.py"), *words, **env)

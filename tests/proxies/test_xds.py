@@ -176,11 +176,28 @@ def upstream_messages(lab: Lab) -> None:
     asyncio.run(check())
 
 
-def circuit(lab: Lab) -> None:
+def start_circuit(lab: Lab) -> Any:
     lab.generate_stubs()
     example: dict[str, Any] = {}
     exec(lab.block("open-a-circuit", "python"), example)
-    breaker = example["Circuit"]("orders", [f"{ip}:7444" for ip in AGENTS.values()], lab.credentials("edge"))
+    return example["Circuit"]("orders", [f"{ip}:7444" for ip in AGENTS.values()], lab.credentials("edge"))
+
+
+def isolated_agent(lab: Lab) -> None:
+    """Envoy, gRPC and a watcher all start at a1, and leave it when it loses its quorum."""
+    lab.kill("a3")
+    loads = start_clients(lab)
+    breaker = start_circuit(lab)
+    lab.start_agent("a3")
+    with lab.partition("a1"):
+        lab.kill("eu")
+        await_site(loads, "us")
+        lab.kill("us")
+        until("the circuit to open", lambda: breaker.is_open)
+
+
+def circuit(lab: Lab) -> None:
+    breaker = start_circuit(lab)
     lab.kill(*SITES)
     until("the circuit to open", lambda: breaker.is_open)
     lab.kill("a1")
@@ -193,6 +210,7 @@ if __name__ == "__main__":
     isolate()
     tests = [failover_and_weights, own_cluster, lagging_agent, nack, refused_identities, upstream_messages, circuit]
     tests += [dual_stack]
+    tests += [isolated_agent]
     chosen = [test for test in tests if any(word in test.__name__ for word in sys.argv[1:] or [""])]
     assert chosen, "no test has such a name"
     for test in chosen:

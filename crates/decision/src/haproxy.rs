@@ -85,9 +85,10 @@ impl AgentCheck {
         };
         let history = self.history();
         let finding = self.source.find(&history.decisions, &target);
+        let is_stale = self.source.is_stale(&history.decisions, &target.service);
         let until = history.leaving.get(&(target.service, target.part));
         let is_leaving = until.is_some_and(|until| Instant::now() < *until);
-        match finding {
+        let (result, mut reply) = match finding {
             Finding::Known(_, percent @ 1..) => ("served", format!("up {percent}%\n")),
             Finding::Known(..) | Finding::NoSuchPart if is_leaving => {
                 ("not_served", "up 1%\n".into())
@@ -96,7 +97,12 @@ impl AgentCheck {
             Finding::NoSuchPart => ("not_found", "down #no such pool or endpoint\n".into()),
             Finding::NoSuchService => ("not_found", String::new()),
             Finding::Unknown => ("unknown", String::new()),
+        };
+        if is_stale && let Some(end) = reply.find('\n') {
+            let mark = if reply.contains('#') { ", stale" } else { " #stale" };
+            reply.insert_str(end, mark);
         }
+        (result, reply)
     }
 
     /// Returns the history, brought up to the newest decisions.
@@ -149,6 +155,7 @@ mod tests {
     use std::sync::atomic::Ordering;
 
     use holdfast_failover::serving::Serving;
+    use holdfast_types::GroupId;
     use tokio::io::duplex;
     use tokio::time::advance;
 
@@ -241,5 +248,15 @@ mod tests {
         assert_eq!(poll(&check, "endpoint/e9").await, "down #no such pool or endpoint\n");
         let unaware = AgentCheck::new(Agent::new().source, tokens(), OVERLAP);
         assert_eq!(poll(&unaware, "endpoint/e1").await, "");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stale_agent_marks_its_last_decision() {
+        let (agent, _) = start(serving([1, 0, 0]));
+        let source = agent.source.clone().with_stale_groups(|| vec![GroupId::GLOBAL]);
+        let check = AgentCheck::new(source, tokens(), OVERLAP);
+        assert_eq!(poll(&check, "pool/eu").await, "up 100% #stale\n");
+        assert_eq!(poll(&check, "pool/us").await, "down #not served, stale\n");
+        assert_eq!(send(&check, "secret other\n").await, "");
     }
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use holdfast_failover::serving::{Decision, Decisions};
+use holdfast_types::{GroupId, ServiceId};
 use tokio::sync::watch;
 
 use crate::missing::Missing;
@@ -17,6 +18,7 @@ type HoldsLease = dyn Fn(&Decision) -> bool + Send + Sync;
 pub struct Source {
     pub(crate) decisions: watch::Receiver<Arc<Decisions>>,
     holds_lease: Arc<HoldsLease>,
+    stale_groups: Arc<dyn Fn() -> Vec<GroupId> + Send + Sync>,
     missing: Arc<Missing>,
 }
 
@@ -40,7 +42,30 @@ impl Source {
         holds_lease: impl Fn(&Decision) -> bool + Send + Sync + 'static,
     ) -> Self {
         crate::describe_metrics();
-        Self { decisions, holds_lease: Arc::new(holds_lease), missing: Arc::default() }
+        Self {
+            decisions,
+            holds_lease: Arc::new(holds_lease),
+            stale_groups: Arc::new(Vec::new),
+            missing: Arc::default(),
+        }
+    }
+
+    /// Sets the function that lists the groups whose decisions may be out of date.
+    #[must_use]
+    pub fn with_stale_groups(
+        self,
+        list: impl Fn() -> Vec<GroupId> + Send + Sync + 'static,
+    ) -> Self {
+        Self { stale_groups: Arc::new(list), ..self }
+    }
+
+    /// Returns `true` if the service's group is stale; for an unknown service, if any group is.
+    pub(crate) fn is_stale(&self, decisions: &Decisions, service: &ServiceId) -> bool {
+        let stale = (self.stale_groups)();
+        match decisions.services.get(service) {
+            Some(decision) => stale.contains(&decision.group),
+            None => !stale.is_empty(),
+        }
     }
 
     pub(crate) fn latest(&self) -> Arc<Decisions> {

@@ -2,7 +2,7 @@
 //! `/not-served/TARGET` is the reverse.
 //!
 //! Both statuses are statements about the target. Every other outcome has a status of its own, which
-//! is the same in both forms.
+//! is the same in both forms. An agent without a quorum marks its response as stale.
 
 use std::sync::Arc;
 
@@ -17,6 +17,9 @@ use serde_json::{Value, json};
 use crate::source::{Finding, Source};
 use crate::target::{FORMS, Part, Target};
 use crate::tokens::Tokens;
+
+/// The header of a stale response, as in the API.
+const STALE_HEADER: &str = "holdfast-stale";
 
 /// A status, the result for the metric, and the body.
 type Reply = (StatusCode, &'static str, Value);
@@ -34,14 +37,18 @@ async fn respond(
     let (source, tokens) = &*shared;
     let is_allowed = tokens.0.is_empty() || presented(&uri, &headers).any(|it| tokens.accept(it));
     let (status, result, body) = if is_allowed {
-        reply(source, uri.path())
+        reply(source, &uri)
     } else {
         let next =
             "send a token of decision.tokens as `Authorization: Bearer TOKEN` or ?token=TOKEN";
         error(StatusCode::UNAUTHORIZED, "unauthorized", "the token is missing or wrong", next)
     };
     crate::count("http", result);
+    let is_stale = body.get("stale").is_some();
     let mut response = (status, [(CACHE_CONTROL, "no-store")], Json(body)).into_response();
+    if is_stale {
+        response.headers_mut().insert(STALE_HEADER, HeaderValue::from_static("true"));
+    }
     if !is_allowed {
         response.headers_mut().insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
     }
@@ -56,17 +63,36 @@ fn presented<'a>(uri: &'a Uri, headers: &'a HeaderMap) -> impl Iterator<Item = &
     header.map(|(_, token)| token.trim()).into_iter().chain(query)
 }
 
-fn reply(source: &Source, path: &str) -> Reply {
+/// Any value but `false` counts, so that a misspelled one does not admit stale decisions.
+fn requires_quorum(uri: &Uri) -> bool {
+    let parameters = uri.query().unwrap_or_default().split('&');
+    let mut pairs = parameters.map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    pairs.any(|(name, value)| name == "require_quorum" && value != "false")
+}
+
+fn reply(source: &Source, uri: &Uri) -> Reply {
+    let path = uri.path();
     let asked = [("/served/", true), ("/not-served/", false)]
         .into_iter()
         .find_map(|(prefix, wanted)| Some((Target::parse(path.strip_prefix(prefix)?)?, wanted)));
-    let not_found = |what: &str, next: &str| error(StatusCode::NOT_FOUND, "not_found", what, next);
     let Some((target, wanted)) = asked else {
         let next = format!("request /served/ or /not-served/, followed by {FORMS}");
         return not_found("this is not a decision URL", &next);
     };
+    let decisions = source.latest();
+    let is_stale = source.is_stale(&decisions, &target.service);
+    let is_refused = is_stale && requires_quorum(uri);
+    let finding = if is_refused { Finding::Unknown } else { source.find(&decisions, &target) };
+    let (status, result, mut body) = describe(&target, finding, wanted);
+    if is_stale {
+        body["stale"] = json!(true);
+    }
+    (status, result, body)
+}
+
+fn describe(target: &Target, finding: Finding, wanted: bool) -> Reply {
     let service = &target.service;
-    match source.find(&source.latest(), &target) {
+    match finding {
         Finding::Known(decision, percent) => {
             let is_served = percent > 0;
             let mut body = json!({ "service": service });
@@ -102,6 +128,10 @@ fn reply(source: &Source, path: &str) -> Reply {
     }
 }
 
+fn not_found(what: &str, next: &str) -> Reply {
+    error(StatusCode::NOT_FOUND, "not_found", what, next)
+}
+
 fn error(status: StatusCode, result: &'static str, what: &str, next: &str) -> Reply {
     (status, result, json!({ "error": what, "next": next }))
 }
@@ -113,6 +143,7 @@ mod tests {
     use axum::body::{Body, to_bytes};
     use axum::http::Request;
     use holdfast_failover::serving::Serving;
+    use holdfast_types::GroupId;
     use tower::ServiceExt as _;
 
     use super::*;
@@ -204,6 +235,26 @@ mod tests {
             let mut request = request("GET", path);
             request.headers_mut().insert(AUTHORIZATION, HeaderValue::from_static(header));
             assert_eq!(send(&routes, request).await.0, expected, "{path} {header}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_stale_decision_is_marked_and_refused_to_those_who_require_a_quorum() {
+        let agent = Agent::new();
+        agent.serve(serving([1, 0, 0]));
+        for (stale, path, expected) in [
+            (GroupId::GLOBAL, "/served/shop", (200, true)),
+            (GroupId::GLOBAL, "/not-served/shop?require_quorum=false", (503, true)),
+            (GroupId::GLOBAL, "/served/shop?require_quorum=true", (421, true)),
+            (GroupId::GLOBAL, "/not-served/shop?a=b&require_quorum", (421, true)),
+            (GroupId(2), "/served/shop?require_quorum=true", (200, false)),
+            (GroupId(2), "/served/other", (404, true)),
+        ] {
+            let source = agent.source.clone().with_stale_groups(move || vec![stale]);
+            let routes = router(source, Tokens::default());
+            let (status, headers, body) = send(&routes, request("GET", path)).await;
+            assert_eq!((status, headers.contains_key(STALE_HEADER)), expected, "{path}");
+            assert_eq!(body.contains(r#""stale":true"#), expected.1, "{body}");
         }
     }
 }

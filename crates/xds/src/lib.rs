@@ -12,6 +12,7 @@ mod dual_stack;
 mod framing;
 mod messages;
 mod problems;
+mod redirects;
 mod resources;
 mod server;
 mod session;
@@ -20,7 +21,7 @@ mod subscription;
 mod tests;
 mod version;
 
-use holdfast_types::ServiceId;
+use holdfast_types::{GroupId, ServiceId};
 use metrics::{Unit, describe_counter, describe_gauge};
 use tonic::Status;
 
@@ -62,4 +63,8 @@ pub trait Client: Send + 'static {
     fn may_read(&self, service: &ServiceId) -> bool;
     /// Returns the state that the last refresh read.
     fn agent_state(&self) -> AgentState;
+    /// Returns the groups whose decisions may be out of date on this agent.
+    fn stale_groups(&self) -> Vec<GroupId> {
+        if self.agent_state().has_quorum { Vec::new() } else { vec![GroupId::GLOBAL] }
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 use std::future::ready;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,6 +47,7 @@ type Frames = BoxStream<'static, Result<Frame<Bytes>, Infallible>>;
 pub struct Server {
     catalogs: watch::Receiver<Arc<Catalog>>,
     shared: Arc<Shared>,
+    peer: Option<IpAddr>,
 }
 
 impl Server {
@@ -56,7 +58,16 @@ impl Server {
     ) -> (Self, impl Future<Output = ()> + Send) {
         crate::describe_metrics();
         let (sender, catalogs) = watch::channel(Arc::default());
-        (Self { catalogs, shared: Shared::new(problems) }, catalog::follow(decisions, sender))
+        (
+            Self { catalogs, shared: Shared::new(problems), peer: None },
+            catalog::follow(decisions, sender),
+        )
+    }
+
+    /// Returns the server for a connection from this address, which redirects need to know.
+    #[must_use]
+    pub fn for_peer(&self, peer: IpAddr) -> Self {
+        Self { peer: Some(peer), ..self.clone() }
     }
 
     /// Serves one connection to its end. `authenticate` is called for each of its streams.
@@ -65,6 +76,10 @@ impl Server {
         connection: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
         authenticate: impl Fn() -> Result<Box<dyn Client>, Status> + Send + Sync + 'static,
     ) {
+        // gRPC tries its next address only if the connection closes before HTTP/2 has started.
+        if self.peer.is_some_and(|peer| self.shared.redirects.refuses(peer)) {
+            return;
+        }
         let closing = Arc::new(Notify::new());
         let close = Arc::clone(&closing);
         let service = service_fn(move |request: Request<Incoming>| {
@@ -92,7 +107,8 @@ impl Server {
         }
         let mut catalogs = self.catalogs.clone();
         let catalog = Arc::clone(&catalogs.borrow_and_update());
-        let session = Session::open(&self.shared, client, catalog)?;
+        let mut session = Session::open(&self.shared, client, catalog)?;
+        session.peer = self.peer;
         Ok(Stream { session, catalogs, requests: Requests::new(request.into_body()) })
     }
 }

@@ -1,11 +1,13 @@
 //! The state of one aggregated stream, without its I/O.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_types::GroupId;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use tonic::Status;
@@ -14,6 +16,7 @@ use crate::Client;
 use crate::catalog::Catalog;
 use crate::messages::DiscoveryRequest;
 use crate::problems::{Problem, Problems, quoted};
+use crate::redirects::Redirects;
 use crate::resources::Kind;
 use crate::subscription::{Source, Subscription};
 
@@ -23,7 +26,7 @@ pub(crate) const MAX_STREAMS: usize = 4096;
 const MAX_SUBSCRIPTIONS: usize = 1_000_000;
 /// Age of a stream from which `doctor` reports that its client is ahead.
 const REPORT_AFTER: Duration = Duration::from_secs(3);
-/// Time after which a client that this agent cannot keep up to date is asked to try another.
+/// Age of a stream from which an agent that is stale or behind sends its client to another.
 pub(crate) const REDIRECT_AFTER: Duration = Duration::from_secs(15);
 
 /// What all streams of an agent share.
@@ -33,6 +36,7 @@ pub(crate) struct Shared {
     subscriptions: Arc<Semaphore>,
     next_id: AtomicU64,
     problems: Problems,
+    pub(crate) redirects: Redirects,
 }
 
 impl Shared {
@@ -42,6 +46,7 @@ impl Shared {
             subscriptions: Arc::new(Semaphore::new(MAX_SUBSCRIPTIONS)),
             next_id: AtomicU64::new(0),
             problems,
+            redirects: Redirects::default(),
         })
     }
 }
@@ -58,8 +63,10 @@ pub(crate) struct Session {
     catalog: Arc<Catalog>,
     subscriptions: BTreeMap<Kind, Subscription>,
     started: Instant,
-    /// The last time at which this agent could keep the client up to date.
-    useful_at: Instant,
+    /// The last time at which no subscription was waiting for its first response.
+    served_at: Instant,
+    /// The client's address, if it is known.
+    pub(crate) peer: Option<IpAddr>,
     problem: Option<Problem>,
 }
 
@@ -85,7 +92,8 @@ impl Session {
             catalog,
             subscriptions: BTreeMap::new(),
             started: Instant::now(),
-            useful_at: Instant::now(),
+            served_at: Instant::now(),
+            peer: None,
             problem: None,
         })
     }
@@ -118,14 +126,41 @@ impl Session {
             }
         }
         self.catalog = catalog;
-        let is_starved = self.subscriptions.values().any(Subscription::is_starved);
-        if self.client.agent_state().has_quorum && !is_starved {
-            self.useful_at = Instant::now();
-        } else if self.useful_at.elapsed() >= REDIRECT_AFTER {
-            let why = "this agent has no quorum, or is behind this client; try another agent";
-            return Err(Status::unavailable(why));
+        if !self.subscriptions.values().any(Subscription::is_starved) {
+            self.served_at = Instant::now();
+        }
+        let is_behind = self.served_at.elapsed() >= REDIRECT_AFTER;
+        if is_behind || self.started.elapsed() >= REDIRECT_AFTER && self.is_stale() {
+            return Err(self.redirect());
         }
         Ok(())
+    }
+
+    /// Returns `true` if the client's global services are stale here, or all of its services.
+    ///
+    /// A lost region is stale at every agent, and must not interrupt the updates of other groups.
+    fn is_stale(&self) -> bool {
+        let stale = self.client.stale_groups();
+        if stale.is_empty() {
+            return false;
+        }
+        let names = self.subscriptions.values().flat_map(Subscription::names);
+        let entries = names.map(|id| self.catalog.services.get(id));
+        let mut groups = entries.map(|entry| entry.map_or(GroupId::GLOBAL, |entry| entry.group));
+        if groups.clone().min().is_none_or(|group| group == GroupId::GLOBAL) {
+            return stale.contains(&GroupId::GLOBAL);
+        }
+        groups.all(|group| stale.contains(&group))
+    }
+
+    fn redirect(&self) -> Status {
+        // Only gRPC subscribes to listeners. Envoy picks another agent by itself.
+        if let Some(peer) = self.peer
+            && self.subscriptions.contains_key(&Kind::Listener)
+        {
+            self.shared.redirects.record(peer);
+        }
+        Status::unavailable("this agent has no quorum, or is behind this client; try another agent")
     }
 
     /// Returns the parts of the next response, if one is due.

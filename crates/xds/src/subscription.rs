@@ -216,6 +216,10 @@ impl Subscription {
         (self.names, self.is_list_due, self.listed) = (names, !requested.is_empty(), None);
     }
 
+    pub(crate) fn names(&self) -> &[ServiceId] {
+        &self.names
+    }
+
     fn has(&self, id: &ServiceId) -> bool {
         self.is_wildcard || self.names.binary_search(id).is_ok()
     }

@@ -46,6 +46,7 @@ fn serving(endpoints: &[(u8, u32)]) -> Serving {
 struct FakeClient {
     source: Arc<Mutex<(AgentState, Option<ServiceId>)>>,
     seen: (AgentState, Option<ServiceId>),
+    stale: Arc<Mutex<Vec<GroupId>>>,
 }
 
 impl Client for FakeClient {
@@ -64,6 +65,10 @@ impl Client for FakeClient {
 
     fn agent_state(&self) -> AgentState {
         self.seen.0
+    }
+
+    fn stale_groups(&self) -> Vec<GroupId> {
+        self.stale.lock().expect("not poisoned").clone()
     }
 }
 
@@ -268,12 +273,35 @@ async fn a_client_is_sent_elsewhere_by_an_agent_that_stays_behind_or_without_a_q
     for (version, has_quorum) in [(11, true), (10, false)] {
         let mut agent = Agent::new();
         agent.has_quorum = has_quorum;
+        if !has_quorum {
+            agent.client.stale.lock().expect("not poisoned").push(GroupId::GLOBAL);
+        }
         agent.subscribe(Endpoints, SHOP, &format!("holdfast/{}:0.{version}", GroupId::GLOBAL.0));
         assert_eq!(agent.next().is_some(), !has_quorum);
         tokio::time::advance(REDIRECT_AFTER - Duration::from_secs(1)).await;
         agent.try_publish().expect("it may still catch up");
         tokio::time::advance(Duration::from_secs(1)).await;
         assert_eq!(agent.try_publish().expect_err("it ends").code(), Code::Unavailable);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_ends_only_if_its_global_services_or_all_its_services_are_stale() {
+    let mail: &[&str] = &["mail"];
+    for (names, stale, ends) in [
+        (BOTH, None, false),
+        (BOTH, Some(GroupId::GLOBAL), true),
+        (BOTH, Some(REGION), false),
+        (mail, Some(GroupId::GLOBAL), false),
+        (mail, Some(REGION), true),
+    ] {
+        let mut agent = Agent::new();
+        agent.subscribe(Endpoints, names, "");
+        assert!(agent.next().is_some());
+        tokio::time::advance(REDIRECT_AFTER).await;
+        agent.has_quorum = false;
+        agent.client.stale.lock().expect("not poisoned").extend(stale);
+        assert_eq!(agent.try_publish().is_err(), ends, "{names:?} with {stale:?}");
     }
 }
 

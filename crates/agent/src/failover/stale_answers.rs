@@ -1,4 +1,5 @@
-//! Marks DNS answers as stale after `dns.stale_after` without a quorum.
+//! Marks DNS answers as stale after `dns.stale_after` without a quorum, and the decisions for
+//! proxies and pollers after the group's grace period.
 //!
 //! Stale answers are still served. A starting agent does not know the age of its state, so its
 //! answers are stale until it reaches a quorum.
@@ -18,8 +19,14 @@ use crate::context::tasks::Tasks;
 /// Longest time between two confirmations, and so the most by which the mark comes early.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// Keeps the answers of a group fresh while this agent hears its quorum, if they have a bound.
+/// Keeps the answers of a group fresh while this agent hears its quorum.
 pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig, publisher: &Publisher) {
+    tasks.run("contact", (group.clone(), publisher.clone()), |(group, publisher)| async move {
+        loop {
+            publisher.confirm_decisions(group.current_for());
+            tokio::time::sleep(PAUSE / 2).await;
+        }
+    });
     let Some(bound) = config.dns.stale_after else { return };
     publisher.keep_fresh(Duration::ZERO);
     let (status, to, token) = (group.status(), publisher.clone(), tasks.cancel_token());

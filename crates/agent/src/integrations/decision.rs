@@ -133,7 +133,9 @@ async fn serve(
         let listener = TcpListener::from_std(listener)?;
         io::Result::Ok(LimitedListener::new(listener, Port::Decision, CONNECTIONS, PATIENCE))
     };
-    let source = Source::new(answers.decisions(), move |decision| answers.holds_lease(decision));
+    let leases = answers.clone();
+    let source = Source::new(answers.decisions(), move |decision| leases.holds_lease(decision))
+        .with_stale_groups(move || answers.stale_groups());
     if let Some((listener, haproxy)) = listeners.haproxy.zip(config.haproxy) {
         let check = AgentCheck::new(source.clone(), haproxy.tokens, haproxy.overlap);
         tokio::spawn(serve_agent_checks(limited(listener)?, Arc::new(check)));

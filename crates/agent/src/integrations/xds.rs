@@ -97,20 +97,24 @@ impl XdsListener {
         let (group, config) = (&self.group, &self.config);
         let Some(tls) = self.tls.clone() else {
             loop {
-                let (connection, _) = listener.accept().await;
-                let client = XdsClient::anonymous(group, config);
-                tokio::spawn(server.clone().serve(connection, move || Ok(client.for_stream())));
+                let (connection, peer) = listener.accept().await;
+                let client = XdsClient::anonymous(group, &self.answers, config);
+                tokio::spawn(
+                    server.for_peer(peer.ip()).serve(connection, move || Ok(client.for_stream())),
+                );
             }
         };
         let mut connections = pin!(tls.clone().secure(listener.incoming()));
         while let Some(accepted) = connections.next().await {
             let Ok(connection) = accepted else { continue };
-            let chain = connection.connect_info().peer_certs();
+            let info = connection.connect_info();
+            let Some(peer) = info.get_ref().remote_addr() else { continue };
+            let chain = info.peer_certs();
             let Some(leaf) = chain.as_ref().and_then(|chain| chain.first()) else { continue };
-            let client = XdsClient::certified(group, config, &tls, leaf);
+            let client = XdsClient::certified(group, &self.answers, config, &tls, leaf);
             let authenticate =
                 move || client.as_ref().map(XdsClient::for_stream).map_err(Clone::clone);
-            tokio::spawn(server.clone().serve(connection, authenticate));
+            tokio::spawn(server.for_peer(peer.ip()).serve(connection, authenticate));
         }
     }
 }

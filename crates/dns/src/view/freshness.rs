@@ -26,6 +26,11 @@ impl Default for Freshness {
 }
 
 impl Freshness {
+    /// Creates one that is over until it is extended.
+    pub(crate) fn expired() -> Self {
+        Self { origin: Instant::now(), until: AtomicU64::new(0) }
+    }
+
     /// Lets the views be fresh for this long from now on, unless they are for longer already.
     pub(crate) fn extend(&self, lasting: Duration) {
         let until = self.after(lasting);

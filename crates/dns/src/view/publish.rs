@@ -258,6 +258,8 @@ struct Shared {
     signatures: Arc<Signatures>,
     leases: Arc<Leases>,
     freshness: Arc<Freshness>,
+    /// The end of the time for which proxies and pollers get the decisions as current.
+    decisions_freshness: Freshness,
 }
 
 /// Makes a publisher and the source that servers read, for an agent without sealing keys.
@@ -491,6 +493,7 @@ impl Shared {
             signatures: Arc::default(),
             leases: Arc::default(),
             freshness: Arc::default(),
+            decisions_freshness: Freshness::expired(),
         }
     }
 

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use holdfast_consensus::Group;
+use holdfast_dns::AnswersSource;
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::{Ask, ReadScope, shown_step};
 use holdfast_state::{Actor, ActorKind, Rejection};
-use holdfast_types::{AgentId, ServiceId};
+use holdfast_types::{AgentId, GroupId, ServiceId};
 use holdfast_wire::tls::{CertificateFacts, Identity, ServerTls};
 use holdfast_xds::{AgentState, Client};
 use tonic::Status;
@@ -17,6 +18,7 @@ use crate::config::{AgentConfig, Tls};
 #[derive(Clone)]
 pub(super) struct XdsClient {
     group: Group,
+    answers: AnswersSource,
     agent: AgentId,
     actor: Actor,
     /// What knows the revocations, and the client's certificate.
@@ -27,9 +29,10 @@ pub(super) struct XdsClient {
 
 impl XdsClient {
     /// Creates a client in plaintext, which has the identity that the API gives a nameless one.
-    pub(super) fn anonymous(group: &Group, config: &AgentConfig) -> Self {
+    pub(super) fn anonymous(group: &Group, answers: &AnswersSource, config: &AgentConfig) -> Self {
         Self {
             group: group.clone(),
+            answers: answers.clone(),
             agent: config.node.id,
             actor: Actor::new(ActorKind::Person, "anonymous"),
             certificate: None,
@@ -41,6 +44,7 @@ impl XdsClient {
     /// Reads a verified certificate. Errors: it names no user or workload of this cluster.
     pub(super) fn certified(
         group: &Group,
+        answers: &AnswersSource,
         config: &AgentConfig,
         tls: &ServerTls,
         certificate: &[u8],
@@ -62,7 +66,7 @@ impl XdsClient {
             ))
         })?;
         let certificate = Some((tls.clone(), Arc::new(facts)));
-        Ok(Self { actor: identity.actor(), certificate, ..Self::anonymous(group, config) })
+        Ok(Self { actor: identity.actor(), certificate, ..Self::anonymous(group, answers, config) })
     }
 
     pub(super) fn for_stream(&self) -> Box<dyn Client> {
@@ -122,5 +126,9 @@ impl Client for XdsClient {
 
     fn agent_state(&self) -> AgentState {
         self.state
+    }
+
+    fn stale_groups(&self) -> Vec<GroupId> {
+        self.answers.stale_groups()
     }
 }

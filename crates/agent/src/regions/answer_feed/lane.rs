@@ -355,6 +355,11 @@ impl Lane {
         self.publisher.keep_fresh(left.unwrap_or_default());
     }
 
+    /// Has proxies and pollers get the decisions as current until they are [`STALE`].
+    pub(super) fn confirm_decisions(&self) {
+        self.publisher.confirm_decisions(STALE.saturating_sub(self.age().unwrap_or(STALE)));
+    }
+
     /// Says that the answers may be old, if that is so.
     pub(super) fn problem(&self) -> Option<String> {
         let age = Some(self.unconfirmed_for()).filter(|age| *age >= STALE)?;

@@ -181,6 +181,9 @@ impl Feed {
             lane.note_home();
         }
         lane.measure();
+        if !is_home {
+            lane.confirm_decisions();
+        }
         if let Some(bound) = self.stale_after.filter(|_| !is_home) {
             lane.keep_fresh(bound);
         }

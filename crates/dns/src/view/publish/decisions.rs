@@ -206,4 +206,16 @@ mod tests {
         let decision = decisions.services.values().next().expect("published");
         assert!(!source.holds_lease(decision));
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_group_is_stale_until_it_is_confirmed_and_again_when_that_expires() {
+        let (publisher, source) = channel();
+        let (region, _) = publisher.lane(GroupId(2));
+        assert_eq!(source.stale_groups(), [GroupId::GLOBAL, GroupId(2)]);
+        publisher.confirm_decisions(Duration::from_secs(5));
+        region.confirm_decisions(Duration::from_secs(30));
+        assert!(source.stale_groups().is_empty());
+        tokio::time::advance(Duration::from_secs(5)).await;
+        assert_eq!(source.stale_groups(), [GroupId::GLOBAL]);
+    }
 }

@@ -18,6 +18,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use holdfast_types::{DnsName, GroupId};
@@ -168,6 +169,11 @@ impl Lanes {
 }
 
 impl Publisher {
+    /// Keeps the lane's group out of [`AnswersSource::stale_groups`] for this long.
+    pub fn confirm_decisions(&self, lasting: Duration) {
+        self.shared.decisions_freshness.extend(lasting);
+    }
+
     /// The lane of a group, which is made if there is none.
     pub fn lane(&self, group: GroupId) -> (Self, AnswersSource) {
         self.lanes.pair(self.lanes.get_or_make(group))
@@ -194,6 +200,13 @@ impl Publisher {
 }
 
 impl AnswersSource {
+    /// The groups that may have made decisions which this agent does not know.
+    pub fn stale_groups(&self) -> Vec<GroupId> {
+        let all = self.lanes.all.borrow();
+        let stale = all.values().filter(|lane| lane.decisions_freshness.is_over());
+        stale.map(|lane| lane.group).collect()
+    }
+
     /// The group of this lane.
     pub fn group(&self) -> GroupId {
         self.shared.group

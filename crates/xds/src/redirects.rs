@@ -1,0 +1,82 @@
+//! Makes a redirected gRPC client try the other agents before it returns.
+//!
+//! gRPC reconnects to the first address that accepts it, so ending its stream does not move it. An
+//! agent cannot tell whether the others have a quorum. It therefore refuses the client's first
+//! attempts, and accepts one that keeps coming back. Other addresses are served at once.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+/// Time from a client's first attempt during which it is refused.
+const REFUSED_FOR: Duration = Duration::from_secs(2);
+/// Time after which an attempt counts as a first one again. It is shorter than a stay at another
+/// stale agent, so a client does not alternate between two of them.
+const ROUND: Duration = Duration::from_secs(12);
+/// Time for which a redirect is remembered.
+const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+
+/// The addresses of recently redirected clients.
+#[derive(Debug, Default)]
+pub(crate) struct Redirects(Mutex<BTreeMap<IpAddr, Redirect>>);
+
+#[derive(Debug)]
+struct Redirect {
+    at: Instant,
+    first_attempt: Option<Instant>,
+}
+
+impl Redirects {
+    pub(crate) fn record(&self, peer: IpAddr) {
+        let now = Instant::now();
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|_, redirect| now - redirect.at < REMEMBERED_FOR);
+        // A round continues, or many clients behind one address would keep each other out.
+        all.entry(peer).or_insert(Redirect { at: now, first_attempt: None }).at = now;
+    }
+
+    /// Notes an attempt to connect, and returns `true` if it is to be refused.
+    pub(crate) fn refuses(&self, peer: IpAddr) -> bool {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = all.get_mut(&peer).filter(|it| it.at.elapsed() < REMEMBERED_FOR);
+        let Some(redirect) = recent else { return false };
+        redirect.first_attempt.take_if(|at| at.elapsed() >= ROUND);
+        redirect.first_attempt.get_or_insert_with(Instant::now).elapsed() < REFUSED_FOR
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use tokio::time::advance;
+
+    use super::*;
+    use crate::session::REDIRECT_AFTER;
+
+    const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+
+    fn pick_first(agents: &[Redirects]) -> Option<usize> {
+        agents.iter().position(|agent| !agent.refuses(PEER))
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_client_tries_every_agent_and_returns_if_all_are_stale() {
+        let agents: [Redirects; 3] = Default::default();
+        for (index, agent) in agents.iter().enumerate() {
+            assert_eq!(pick_first(&agents), Some(index));
+            advance(REDIRECT_AFTER).await;
+            agent.record(PEER);
+        }
+        assert_eq!(pick_first(&agents), None);
+        assert!(!agents[0].refuses([192, 0, 2, 2].into()));
+        advance(REFUSED_FOR).await;
+        agents[0].record(PEER);
+        assert_eq!(pick_first(&agents), Some(0));
+        advance(REMEMBERED_FOR).await;
+        assert_eq!(pick_first(&agents), Some(0));
+    }
+}
