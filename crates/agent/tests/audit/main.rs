@@ -4,6 +4,7 @@
 mod cluster;
 mod divergent;
 mod places;
+mod recovery;
 mod unheard;
 
 use std::net::{IpAddr, Ipv4Addr};
