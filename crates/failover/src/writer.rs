@@ -78,6 +78,9 @@ pub struct Writer {
     pub diagnosis: Option<Diagnosis>,
     /// The last failover, if it may not have helped.
     pub last_failover: Option<LastFailover>,
+    /// Checks of the endpoints that are up, if the switchover hook runs on their guards.
+    #[serde(default)]
+    pub guard_checks: BTreeMap<EndpointName, GuardCheck>,
 }
 
 impl Writer {
@@ -106,6 +109,7 @@ impl Writer {
             created_override: None,
             diagnosis: None,
             last_failover: None,
+            guard_checks: BTreeMap::new(),
         }
     }
 
@@ -141,6 +145,16 @@ impl Writer {
         let until = until.unwrap_or_default();
         let name = &self.endpoint.endpoint;
         Some(format!("{name} {} (action: {}{until})", rule.symptom, rule.remedy.label()))
+    }
+
+    /// Returns why the guard of an endpoint cannot run the switchover hook.
+    pub fn guard_problem(&self, name: &EndpointName) -> Option<&str> {
+        self.guard_checks.get(name)?.problem.as_deref()
+    }
+
+    /// Returns the endpoints whose guards cannot run the switchover hook, with the errors.
+    pub fn failing_guards(&self) -> impl Iterator<Item = (&EndpointName, &str)> {
+        self.guard_checks.iter().filter_map(|(name, it)| Some((name, it.problem.as_deref()?)))
     }
 
     /// Returns a standby that fails to rejoin, with the hook's error.
@@ -219,6 +233,19 @@ pub struct Standby {
     /// Time at which it was last detached for that.
     #[serde(default)]
     pub stalled_at: Timestamp,
+}
+
+/// The periodic check that an endpoint's guard runs the switchover hook.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct GuardCheck {
+    /// The open `ping`.
+    pub call: Option<CallId>,
+    /// Earliest time of the next one.
+    pub next_at: Timestamp,
+    /// `true` if the last one failed.
+    pub has_failed: bool,
+    /// The last error, once the failure is confirmed.
+    pub problem: Option<String>,
 }
 
 /// An action of the switchover hook.

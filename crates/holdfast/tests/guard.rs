@@ -358,26 +358,50 @@ done
 echo 0
 "#;
 
-#[test]
-fn each_guard_runs_the_actions_for_its_own_endpoint() {
-    let stage = Stage::new("hook", "5s");
+const WITHOUT_HOOK: &str = "--standby --heartbeat beat --grace 300ms";
+const WITH_HOOK: &str = "--standby --heartbeat beat --grace 300ms --hook sh --hook-arg hook.sh";
+
+/// Starts the guards of e1 and e2 with these options, and declares a switchover hook on them.
+fn start_with_guard_hook(stage: &Stage, first: &str, second: &str) -> [Guard; 2] {
     stage.write("hook.sh", HOOK);
     let hook =
         "{ apiVersion: holdfast/v1, kind: Hook, metadata: { name: roles }, spec: { type: guard } }";
     stage.write("hook.yaml", hook);
     stage.sandbox.printed("apply -f hook.yaml", "table");
-    let options = "--standby --heartbeat beat --grace 300ms --hook sh --hook-arg hook.sh";
-    let as_user = stage.sandbox.run(&stage.line("e1", options));
-    assert_eq!(as_user.status.code(), Some(5), "{as_user:?}");
-
     let context = stage.read("context.toml").expect("it exists");
-    let [mut first, second] = ["e1", "e2"].map(|endpoint| {
+    let guards = [("e1", first), ("e2", second)].map(|(endpoint, options)| {
         stage.sandbox.printed(&format!("ca issue workload {endpoint}"), "table");
         stage.write(&format!("{endpoint}.toml"), &context.replace("ada", endpoint));
         stage.guard(endpoint, &format!("{options} --context {endpoint}.toml"))
     });
     stage.await_status("2/2");
     stage.edit("lease: 5s", "lease: 5s, switchover: { hook: roles, max_lag: 1s }");
+    guards
+}
+
+#[test]
+fn status_doctor_and_an_alert_report_a_guard_without_its_hook() {
+    let stage = Stage::new("nohook", "5s");
+    let _guards = start_with_guard_hook(&stage, WITH_HOOK, WITHOUT_HOOK);
+    stage.edit("mode: manual", "mode: enforce");
+    stage.await_status("hook fails on e2");
+    for (command, expected) in [
+        ("status", "no automatic failover (guard hook)"),
+        ("doctor", "a guard is missing or cannot run the switchover hook"),
+        ("alert list", "RedundancyLost"),
+    ] {
+        let output = stage.sandbox.run(command);
+        assert!(String::from_utf8_lossy(&output.stdout).contains(expected), "{output:?}");
+    }
+}
+
+#[test]
+fn each_guard_runs_the_actions_for_its_own_endpoint() {
+    let stage = Stage::new("hook", "5s");
+    let as_user = stage.sandbox.run(&stage.line("e1", WITH_HOOK));
+    assert_eq!(as_user.status.code(), Some(5), "{as_user:?}");
+
+    let [mut first, second] = start_with_guard_hook(&stage, WITH_HOOK, WITH_HOOK);
     stage.sandbox.printed(&format!("switchover {} --reason test --yes", stage.service), "table");
     let expected = ["e2 lag", "e1 demote", "e2 promote", "e2 verify", "e1 rejoin"]
         .map(|call| format!("{call} 127.0.0.3:80 1\n"))

@@ -34,6 +34,7 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         _ if counted.down > 0 || line.stale || line.partial => "degraded",
         _ if !line.unresolved.is_empty() => "degraded",
         _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
+        _ if line.writer.as_ref().is_some_and(|it| !it.failing_guards.is_empty()) => "degraded",
         _ => "up",
     }
 }
@@ -71,6 +72,7 @@ pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
     notes.extend(line.authorization.as_ref().map(humanize::writer));
     if let Some(writer) = &line.writer {
         notes.extend((!writer.diagnosis.is_empty()).then(|| writer.diagnosis.clone()));
+        notes.extend(writer.failing_guards.iter().map(|name| format!("hook fails on {name}")));
         let is_refused =
             line.blocked() == pb::BlockReason::Switchover && !writer.refusal.is_empty();
         notes.extend(is_refused.then(|| writer.refusal.clone()));

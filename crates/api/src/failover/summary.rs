@@ -176,6 +176,7 @@ fn obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle {
         FailoverObstacle::SafetyRule(_) => Message::SafetyRule,
         FailoverObstacle::TooFewObservers => Message::TooFewObservers,
         FailoverObstacle::NoStandby => Message::NoStandby,
+        FailoverObstacle::GuardHook => Message::GuardHook,
         FailoverObstacle::NoHealthyStandby | FailoverObstacle::NoIpv4Standby => {
             Message::NoHealthyStandby
         }

@@ -10,6 +10,7 @@
 mod calls;
 mod command;
 mod diagnosis;
+mod guard_checks;
 mod identity;
 mod losses;
 mod plans;

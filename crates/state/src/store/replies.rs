@@ -3,8 +3,8 @@
 //! A client of the API may repeat a request for a day. A dynamic update is repeated in two ways.
 //! Its agent repeats it under the same request id for seconds. Its client can repeat the signed
 //! message while agents accept the signature: twice the longest fudge (10 min), plus the difference
-//! of their clocks. So updates are forgotten after an hour. Reports of events are as frequent, and
-//! are kept with them.
+//! of their clocks. So updates are forgotten after an hour. Reports of events and of guards are as
+//! frequent, and are kept with them.
 //!
 //! Invariant: updates and other requests have limits of their own, so frequent updates do not
 //! shorten the time for people's requests. A result is in exactly one of the two orders while it is
@@ -89,6 +89,7 @@ impl State {
             Command::UpdateZone(_)
             | Command::RecordEvents { .. }
             | Command::RegisterLeased(_)
+            | Command::ChangeGuardCall { .. }
             | Command::ReportHeadroom { .. } => data.update_order,
             _ => data.reply_order,
         };

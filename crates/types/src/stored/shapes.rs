@@ -379,6 +379,7 @@ const SHAPES: &[Shape] = shapes! {
     GroupKey { receiver route labels }
     GroupState { told next }
     GrpcCheck { port service tls }
+    GuardCheck { call next_at has_failed problem }
     Guidance { placement fault window_drains withheld_by shifted_at probe_fault @18 intents @19 last_move @19
         evacuated_home @19 ttl_lowered_by @19 }
     GuidanceChange [ Placed { plan run layout } Unplaced { plan back reason } FaultInjected
@@ -719,7 +720,7 @@ const SHAPES: &[Shape] = shapes! {
     WriteOutage { since cause alerts }
     Writer { endpoint state published unknown previous revertible switchover refusal standbys call retry outage
         generation fence fence_after stopped needs_promotion fence_error ended_overrides @19 created_override @19
-        diagnosis @19 last_failover @19 }
+        diagnosis @19 last_failover @19 guard_checks @19 }
     WriterAction [ Lag Demote Promote Verify Detach Rejoin TestCommit @19 ]
     WriterCall { id action other marked revertible }
     WriterFault [ Dead AwaitsStandby Overloaded Recurring CannotDetach CannotWrite Failing ]

@@ -69,10 +69,14 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         let why: String = failed.flat_map(|retry| [": ", &retry.problem]).collect();
         ("behind", format!("{name} has not rejoined, so it cannot take over{why}"))
     });
+    let guards = writer.failing_guards().map(|(name, why)| {
+        ("guard_hook", format!("the switchover hook does not work on {name}: {why}"))
+    });
     outage
         .chain(writer.describe_diagnosis().map(|text| ("diagnosis", text)))
         .chain(open)
         .chain(behind)
+        .chain(guards)
         .map(|(state, text)| Reason::new("writer", state, text))
         .collect()
 }

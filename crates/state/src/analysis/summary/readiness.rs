@@ -73,6 +73,8 @@ pub enum FailoverObstacle {
     NoHealthyStandby,
     /// No healthy standby has IPv4, which the active pool serves.
     NoIpv4Standby,
+    /// The switchover hook works on the guard of no healthy standby.
+    GuardHook,
     /// This limit of the cluster is holding a change.
     ClusterLimit(BlockReason),
     /// The leader is new.
@@ -233,6 +235,8 @@ impl<'s> Candidate<'s, '_> {
             pool.name != *active && has_ipv4(&it.address) && self.can_take_over(pool, it)
         });
         let others = spec.pools.iter().filter(|pool| pool.name != *active);
+        let has_failing_guard = others.clone().any(|pool| self.has_failing_guard(pool));
+        let others = others.filter(|pool| !self.has_failing_guard(pool));
         let count = |pool: &Pool, is_drained: bool| {
             pool.endpoints
                 .iter()
@@ -248,7 +252,9 @@ impl<'s> Candidate<'s, '_> {
         }
         readiness.standbys = pools.iter().map(|pool| &pool.name).collect();
         pools.retain(|pool| !spec.forbids_move(Some(active), Some(&pool.name)));
-        if readiness.standbys.is_empty() {
+        if readiness.standbys.is_empty() && has_failing_guard {
+            readiness.obstacles.push(FailoverObstacle::GuardHook);
+        } else if readiness.standbys.is_empty() {
             readiness.obstacles.push(FailoverObstacle::NoHealthyStandby);
         } else if serves_ipv4 && !keeps_ipv4 {
             readiness.obstacles.push(FailoverObstacle::NoIpv4Standby);
@@ -257,6 +263,11 @@ impl<'s> Candidate<'s, '_> {
         } else if pools.iter().all(|pool| self.lacks_headroom(pool)) {
             readiness.obstacles.push(FailoverObstacle::Capacity);
         }
+    }
+
+    fn has_failing_guard(&self, pool: &Pool) -> bool {
+        let Some(writer) = &self.status.writer else { return false };
+        pool.endpoints.iter().any(|endpoint| writer.guard_problem(&endpoint.name).is_some())
     }
 
     fn lacks_headroom(&self, pool: &Pool) -> bool {
@@ -307,6 +318,7 @@ impl fmt::Display for FailoverObstacle {
             Self::NoStandby => f.write_str("the service has no second endpoint"),
             Self::NoIpv4Standby => f.write_str("no healthy standby has an IPv4 address"),
             Self::NoHealthyStandby => f.write_str("no standby is healthy"),
+            Self::GuardHook => f.write_str("the standby's guard cannot run the switchover hook"),
             Self::ClusterLimit(limit) => write!(f, "the {} guardrail holds changes", limit.label()),
             Self::WarmUp => f.write_str("the new leader is warming up"),
         }

@@ -126,6 +126,9 @@ impl Pass<'_, '_> {
         let Some(problem) = self.problem_of(&call, &ended) else {
             return self.succeed(call.action, &call.other);
         };
+        if call.action == Action::Lag && ended.result.status == CallStatus::Unclaimed {
+            self.record_guard_result(&call.other, &ended);
+        }
         if had_no_effect(&ended) {
             self.unmark(&call);
         }

@@ -163,6 +163,7 @@ impl State {
             retry: None,
             diagnosis: None,
             last_failover: None,
+            guard_checks: BTreeMap::new(),
             ..writer
         };
         let record = FormerWriter { service: id.clone(), at: self.data.at, writer };

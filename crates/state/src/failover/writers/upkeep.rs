@@ -41,6 +41,7 @@ impl State {
             {
                 pass.keep();
             }
+            pass.check_guards();
             pass.note_outage();
         });
     }

@@ -4,6 +4,7 @@ mod boundaries;
 mod diagnoses;
 mod failover_events;
 mod freezes;
+mod guard_checks;
 mod late_services;
 mod lower_ttl;
 mod moves;
@@ -35,7 +36,7 @@ use super::*;
 use crate::ServiceState;
 use crate::analysis::invariant::{Checker, Witness};
 use crate::log::command::{Actor, ActorKind, Command, Entry, Rejection, Reply};
-use crate::recovery::hook_call::{Call, CallStatus};
+use crate::recovery::hook_call::{Call, CallStatus, PING};
 use crate::recovery::run::{RunChange, RunOf, RunRequest};
 use crate::resources::window_schedule::Plan;
 
@@ -264,6 +265,7 @@ impl Site {
         let calls = self.state.data.calls.open.values();
         calls
             .filter(|call| matches!(call.owner, CallOwner::Run(_) | CallOwner::Writer(_)))
+            .filter(|call| call.guard.is_none() || call.action != PING)
             .cloned()
             .collect()
     }

@@ -17,7 +17,7 @@ use crate::humanize;
 const MOST_NAMED: usize = 5;
 
 /// What is wrong with a service, the worst first.
-const FAULTS: [(ServiceFault, bool, &str); 12] = [
+const FAULTS: [(ServiceFault, bool, &str); 13] = [
     (ServiceFault::NoWriter, true, "no endpoint accepts writes"),
     (ServiceFault::NoPrimary, true, "clients cannot reach a primary"),
     (ServiceFault::NothingUp, true, "nothing is up"),
@@ -31,6 +31,7 @@ const FAULTS: [(ServiceFault, bool, &str); 12] = [
         true,
         "too few observers have a check result, so a failure could not be detected",
     ),
+    (ServiceFault::GuardHook, true, "a guard is missing or cannot run the switchover hook"),
     (
         ServiceFault::SeveralPrimaries,
         false,
@@ -55,6 +56,7 @@ enum ServiceFault {
     NothingUp,
     ServesDead,
     Undecidable,
+    GuardHook,
     SeveralPrimaries,
     HeldBack,
     Partial,
@@ -194,6 +196,8 @@ fn worst(line: &pb::ServiceLine) -> Option<ServiceFault> {
         Some(ServiceFault::ServesDead)
     } else if line.stale {
         Some(ServiceFault::Undecidable)
+    } else if line.writer.as_ref().is_some_and(|writer| !writer.failing_guards.is_empty()) {
+        Some(ServiceFault::GuardHook)
     } else if line.several_primaries {
         Some(ServiceFault::SeveralPrimaries)
     } else if waits_for_people(line.blocked()) {

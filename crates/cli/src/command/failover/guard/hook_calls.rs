@@ -12,7 +12,7 @@ use futures_util::future::{AbortHandle, abortable};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt as _, StreamExt as _};
 use holdfast_notify::hook_program;
-use holdfast_state::recovery::hook_call::{CallResult, CallStatus};
+use holdfast_state::recovery::hook_call::{CallResult, CallStatus, PING};
 use holdfast_types::RequestId;
 use holdfast_types::time::spelled;
 use holdfast_wire::Convert as _;
@@ -163,7 +163,9 @@ impl<'a> HookRunner<'a> {
             let why = format!("it did not finish within {}", spelled(limit));
             CallResult::new(CallStatus::TimedOut, &why)
         });
-        self.args.tell(&format!("{action} {result}"));
+        if action != PING || !result.succeeded() {
+            self.args.tell(&format!("{action} {result}"));
+        }
         let report = || self.change(&call, Change::Report(result.to_proto()));
         while report().await.is_err_and(|failure| failure.exit() == Exit::Unavailable) {
             sleep(RETRY_AFTER).await;
