@@ -4,9 +4,11 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
+use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
+use holdfast_failover::writer::Writer;
 use holdfast_failover::writer_lease::{Authorization, Withdrawal, over_after};
-use holdfast_types::id::{AgentId, RunId};
+use holdfast_types::id::{AgentId, EndpointName, PoolName, RunId};
 use holdfast_types::time::{Timestamp, spelled};
 
 use super::{Reason, ago};
@@ -53,14 +55,8 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         .map(|it| ("unwritable", format!("writes stopped {}: {}", ago(now, it.since), it.cause)));
     let open = writer.switchover.iter().map(|it| match status.spec.endpoint(&it.to) {
         Some((pool, _)) if !writer.refusal.is_empty() && it.to != *writer.selected() => {
-            let force = format!(
-                "holdfast switchover {} --to {} --force --reason TEXT",
-                status.spec.id, pool.name
-            );
-            (
-                "blocked",
-                format!("no switchover, because {}; to accept data loss: {force}", writer.refusal),
-            )
+            let next_step = next_step(status, writer, &it.to, &pool.name);
+            ("blocked", format!("no switchover, because {}; {next_step}", writer.refusal))
         }
         _ => ("switchover", format!("a switchover to {} is in progress", it.to)),
     });
@@ -79,6 +75,39 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         .chain(guards)
         .map(|(state, text)| Reason::new("writer", state, text))
         .collect()
+}
+
+/// Says how to unblock a switchover without losing data.
+///
+/// `--force` follows only if the writer has to be replaced, and the target could be promoted.
+fn next_step(
+    status: &ServiceStatus,
+    writer: &Writer,
+    to: &EndpointName,
+    pool: &PoolName,
+) -> String {
+    let id = &status.spec.id;
+    let from = &writer.endpoint.endpoint;
+    let is = |name: &EndpointName, verdict: Verdict| {
+        status.endpoints.iter().any(|it| it.endpoint == *name && it.verdict == verdict)
+    };
+    if writer.guard_problem(to).is_some() {
+        return format!("it is retried, so repair the guard of {to} or its hook");
+    }
+    if !is(to, Verdict::Up) {
+        return format!("it is retried, so repair {to}");
+    }
+    if !is(from, Verdict::Down) || writer.is_kept() {
+        return format!("{from} stays the writer, and it is retried, so remove that cause");
+    }
+    let repair = match writer.is_behind(to) {
+        true => format!("repair {from}, which has every commit"),
+        false => format!("it is retried, so remove that cause or repair {from}"),
+    };
+    format!(
+        "{repair}; only if that is impossible, accept data loss with: holdfast switchover {id} \
+         --to {pool} --force --reason TEXT"
+    )
 }
 
 /// Explains that a run has moved the writer, and ended before a hook such as its promotion.

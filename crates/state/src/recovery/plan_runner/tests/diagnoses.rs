@@ -9,7 +9,6 @@ use holdfast_types::spec::{AllDown, CheckKind, HeartbeatCheck};
 use super::switchovers::{drain, exclusive, running};
 use super::*;
 use crate::analysis::advice::advice;
-use crate::analysis::explain::explain;
 
 impl Site {
     fn fails(&mut self, endpoint: &str, kind: FailureKind) {
@@ -24,7 +23,7 @@ impl Site {
         let key = holdfast_ops::alert::AlertKey::new("ServiceDown", "db");
         let summary = advice(&view, &key).summary;
         assert!(summary.contains(text), "{summary}");
-        let explained = format!("{:?}", explain(&view, &named("db"), self.now));
+        let explained = self.explanation();
         assert!(explained.contains(text), "{explained}");
     }
 
@@ -306,4 +305,22 @@ fn a_healthy_standby_is_detached_only_if_detaching_the_faulty_one_does_not_help(
     for standby in ["us", "ap"] {
         assert_eq!(site.answer("detach", 0).from.pool, Some(named(standby)));
     }
+}
+
+#[test]
+fn explain_offers_force_only_for_a_failed_writer_and_after_the_repair() {
+    let mut site = running(|_| {});
+    site.override_db(drain("eu")).expect("possible");
+    site.answer("lag", 600);
+    let text = site.explanation();
+    assert!(text.contains("eu stays the writer") && !text.contains("--force"), "{text}");
+
+    let mut site = running(|_| {});
+    site.fails("us", Refused);
+    site.answer("detach", 0);
+    site.see("db", &["us"], Up);
+    site.fails("eu", Refused);
+    let text = site.explanation();
+    let (repair, _) = text.split_once("--force").expect(&text);
+    assert!(repair.contains("repair eu, which has every commit"), "{text}");
 }

@@ -125,3 +125,13 @@ fn pings_end_with_their_service_and_are_not_audited() {
     site.pass(MINUTE);
     assert!(site.state.data.calls.open.is_empty());
 }
+
+#[test]
+fn explain_offers_no_force_for_a_guard_that_was_lost_since_its_last_ping() {
+    let mut site = on_guards();
+    site.run_guards(1, &[("eu", Succeeded), ("us", Succeeded)]);
+    site.see("db", &["eu"], Down);
+    site.pass(11 * SECOND);
+    let text = site.explanation();
+    assert!(text.contains("repair the guard of us") && !text.contains("--force"), "{text}");
+}
