@@ -102,6 +102,7 @@ impl State {
         }
         self.check_inheritable(resource)?;
         self.check_depth(resource)?;
+        self.check_hook_type(resource)?;
         self.check_fault(&resource.spec)?;
         self.check_services_of(&resource.spec)?;
         self.keep_an_admin(&key, Some(&state))?;

@@ -3,12 +3,22 @@
 use alloc::format;
 use alloc::string::ToString;
 
-use holdfast_ops::resource::{Hook, HookType, ResourceKey, ResourceKind};
+use holdfast_ops::resource::{Hook, HookType, Resource, ResourceKey, ResourceKind, ResourceSpec};
+use holdfast_types::logic_version::GUARD_HOOKS;
 use holdfast_types::spec::{Service, Transfer, Zone, spec_error};
 
 use crate::State;
 use crate::log::command::Rejection;
 use crate::view::publish::zone_of;
+
+/// Returns `true` if a hook of this type can fence or switch over the endpoints of a service.
+fn can_act_on(hook: &Hook, service: &Service) -> bool {
+    match hook.r#type {
+        HookType::Prometheus => false,
+        HookType::Guard => service.failover.exclusive.as_ref().is_some_and(|rules| rules.guarded),
+        _ => true,
+    }
+}
 
 impl State {
     /// Checks that no secondary would serve an exclusive name, and that its hook can fence.
@@ -28,21 +38,39 @@ impl State {
             );
             return refuse("dns.name", problem);
         }
-        let is_guarded = service.failover.exclusive.as_ref().is_some_and(|rules| rules.guarded);
         for (field, name) in service.hooks() {
             let problem = match Hook::named(&self.data.resources, name) {
                 None => format!("there is no hook {name}; declare it first"),
-                Some(hook) if hook.r#type == HookType::Prometheus => {
-                    format!("hook {name} only reads a number; name a hook of another type")
-                }
-                Some(hook) if hook.r#type == HookType::Guard && !is_guarded => {
+                Some(hook) if can_act_on(hook, service) => continue,
+                Some(hook) if hook.r#type == HookType::Guard => {
                     format!("hook {name} runs on guards; set guarded: true, or name another hook")
                 }
-                Some(_) => continue,
+                Some(_) => format!("hook {name} only reads a number; name a hook of another type"),
             };
             return refuse(field, problem);
         }
         Ok(())
+    }
+
+    /// Checks that the new type of a hook suits the services that name it.
+    pub(crate) fn check_hook_type(&self, resource: &Resource) -> Result<(), Rejection> {
+        let ResourceSpec::Hook(hook) = &resource.spec else { return Ok(()) };
+        let stored = Hook::named(&self.data.resources, &resource.name);
+        if self.data.logic_version < GUARD_HOOKS || stored.is_none_or(|it| it.r#type == hook.r#type)
+        {
+            return Ok(());
+        }
+        let specs = self.data.services.values().map(|service| &service.spec);
+        let mut users = specs.filter(|spec| spec.hooks().any(|(_, name)| *name == resource.name));
+        let Some(user) = users.find(|spec| !can_act_on(hook, spec)) else { return Ok(()) };
+        let why = match hook.r#type {
+            HookType::Guard => {
+                "has no guards to run it; apply the service with guarded: true first"
+            }
+            _ => "needs more than a query; give the service another hook first",
+        };
+        let problem = format!("service {} uses this hook, and {why}", user.id);
+        Err(Rejection::InvalidSpec(spec_error("type", problem)))
     }
 
     /// Checks that a zone with secondaries has no exclusive name.

@@ -135,3 +135,18 @@ fn explain_offers_no_force_for_a_guard_that_was_lost_since_its_last_ping() {
     let text = site.explanation();
     assert!(text.contains("repair the guard of us") && !text.contains("--force"), "{text}");
 }
+
+#[test]
+fn a_hook_cannot_change_to_a_type_that_its_service_cannot_use() {
+    let mut site = running(|service| {
+        let rules = service.failover.exclusive.as_mut().expect("exclusive");
+        rules.guarded = false;
+        rules.fence = Some(named("pg"));
+    });
+    let query = json!({ "type": "prometheus", "url": "https://metrics.test", "query": "up" });
+    for hook in [json!({ "type": "guard" }), query] {
+        let refusal = site.declare(ResourceKind::Hook, "pg", hook.clone()).expect_err("in use");
+        assert!(refusal.to_string().contains("service db uses this hook"), "{refusal}");
+        site.declare(ResourceKind::Hook, "unused", hook).expect("possible");
+    }
+}
