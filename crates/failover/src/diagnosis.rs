@@ -106,7 +106,7 @@ pub fn diagnose(evidence: &Evidence) -> WriterFault {
 pub struct Evidence {
     /// What its checks show.
     pub symptom: Symptom,
-    /// Time for which they have shown that.
+    /// Time since [`Diagnosis::detaching_since`].
     pub lasted: Duration,
     /// Result of the last test commit.
     pub test_commit: TestCommit,
@@ -252,6 +252,9 @@ pub struct Diagnosis {
     pub test_commit: TestCommit,
     /// Earliest time of the next one.
     pub next_test_at: Timestamp,
+    /// Time at which commits began to wait for a standby, unless they have been released since.
+    /// It outlasts other symptoms, because waiting commits also use up connection slots.
+    pub waiting_since: Option<Timestamp>,
 }
 
 impl Diagnosis {
@@ -263,7 +266,23 @@ impl Diagnosis {
             since,
             test_commit: TestCommit::Untested,
             next_test_at: since,
+            waiting_since: (symptom == Symptom::AwaitsStandby).then_some(since),
         }
+    }
+
+    /// Returns the record for the symptom that the checks show now.
+    #[must_use]
+    pub fn with_symptom(self, symptom: Symptom, now: Timestamp) -> Self {
+        if symptom == self.symptom {
+            return self;
+        }
+        let new = Self::new(symptom, now);
+        Self { waiting_since: self.waiting_since.or(new.waiting_since), ..new }
+    }
+
+    /// Returns the time from which [`DETACH_WITHIN`] counts.
+    pub fn detaching_since(&self) -> Timestamp {
+        self.waiting_since.unwrap_or(self.since)
     }
 
     /// Returns `true` if a test commit could change the diagnosis.

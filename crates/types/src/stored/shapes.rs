@@ -270,7 +270,7 @@ const SHAPES: &[Shape] = shapes! {
     Departures { times @2 }
     Dependency { service soft }
     Destination { receiver group }
-    Diagnosis { fault symptom since test_commit next_test_at }
+    Diagnosis { fault symptom since test_commit next_test_at waiting_since }
     DialogueAction [ Send Expect ExpectBytes StartTls ]
     DialogueStep { action data }
     Direction [ away back rebuild ]

@@ -141,16 +141,16 @@ impl Pass<'_, '_> {
     }
 
     fn diagnosis_of(&mut self, symptom: Symptom) -> Diagnosis {
-        let known = self.writer.diagnosis.filter(|known| known.symptom == symptom);
+        let known = self.writer.diagnosis.map(|known| known.with_symptom(symptom, self.at));
         let known = known.unwrap_or(Diagnosis::new(symptom, self.at));
         let held_until = self.writer.failover_for(symptom).map(|last| last.holds_until(&known));
         let held_until = held_until.filter(|_| self.writer.state == WriterState::Writable);
         if symptom == Symptom::AwaitsStandby {
-            self.waits_until(known.since + DETACH_WITHIN);
+            self.waits_until(known.detaching_since() + DETACH_WITHIN);
         }
         let evidence = Evidence {
             symptom,
-            lasted: self.at.since(known.since),
+            lasted: self.at.since(known.detaching_since()),
             test_commit: known.test_commit,
             can_detach: self.has_hook() && !self.writer.standbys.is_empty(),
             has_faulty_standby: self.has_faulty_standby(),
@@ -209,6 +209,9 @@ impl Pass<'_, '_> {
             (CallStatus::TimedOut, _) => TestCommit::Hung,
             _ => TestCommit::Failed,
         };
+        if status == CallStatus::Succeeded {
+            diagnosis.waiting_since = None;
+        }
         let next_test_at = self.at + TEST_PERIOD;
         diagnosis.next_test_at = next_test_at;
         self.waits_until(next_test_at);

@@ -42,7 +42,7 @@ impl Pass<'_, '_> {
         }
         match self.fresh_diagnosis() {
             Some(it) if it.fault == WriterFault::AwaitsStandby => {
-                return self.detach_awaited(&names, it.since);
+                return self.detach_awaited(&names, it.detaching_since());
             }
             Some(it) if it.symptom == Symptom::AwaitsStandby => self.retry_detach(&names),
             // Detaching would not let it commit, and would disqualify its successor.
@@ -161,5 +161,10 @@ impl Pass<'_, '_> {
             }
         }
         self.postpone(Action::Detach, name, problem.unwrap_or_default());
+        let mut retries = self.writer.standbys.values().filter_map(|it| it.retry.as_ref());
+        let has_failed = retries.any(|it| it.action == Action::Detach && !it.problem.is_empty());
+        if !has_failed && let Some(diagnosis) = &mut self.writer.diagnosis {
+            diagnosis.waiting_since = None;
+        }
     }
 }

@@ -105,6 +105,25 @@ fn a_writer_that_cannot_detach_is_replaced_only_by_a_standby_with_every_commit()
 }
 
 #[test]
+fn another_symptom_restarts_the_time_to_detach_only_if_commits_were_released() {
+    let failed = CallStatus::Refused;
+    let passed = CallStatus::Succeeded;
+    for (detach, test_commit, next) in
+        [(failed, failed, "lag"), (passed, failed, "detach"), (failed, passed, "detach")]
+    {
+        let mut site = running(|_| {});
+        site.fails("eu", AwaitsStandby);
+        site.end("detach", CallResult::new(detach, ""));
+        site.fails("eu", Overloaded);
+        site.end("verify", CallResult::new(test_commit, ""));
+        site.pass(20 * SECOND);
+        site.fails("eu", AwaitsStandby);
+        assert_eq!(site.explanation().contains("cannot be detached"), next == "lag");
+        site.answer(next, 0);
+    }
+}
+
+#[test]
 fn an_overloaded_writer_pages_and_stays_until_it_dies() {
     let mut site = running(|service| service.failover.all_down = AllDown::FailClosed);
     site.fails("eu", Overloaded);
