@@ -410,6 +410,9 @@ pub(crate) struct IdentifyReply {
     /// Whether it runs, and has applied the entry that began its generation. Until then it knows the members of before.
     #[prost(bool, tag = "447")]
     pub(crate) has_entered: bool,
+    /// Whether its group is about to restart, or does not take part in Raft yet.
+    #[prost(bool, tag = "460")]
+    pub(crate) is_restarting: bool,
 }
 
 impl IdentifyReply {

@@ -20,6 +20,7 @@
 
 mod address_check;
 mod lag_check;
+mod successor;
 #[cfg(test)]
 mod tests;
 
@@ -203,18 +204,6 @@ impl Group {
         Ok(proposal.request_id.and_then(|id| self.0.machine.answer_to(id)).unwrap_or(agreed))
     }
 
-    /// The voter that lags least behind this leader, of those that answer it.
-    pub(super) fn heir(&self) -> Option<AgentId> {
-        let metrics = self.raft().ok()?.metrics();
-        let metrics = metrics.borrow_watched();
-        let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
-        let others = metrics.replication.iter().flatten().filter(|(id, _)| {
-            **id != self.0.config.me.id.0 && voters.contains(id) && self.answers(AgentId(**id))
-        });
-        let nearest = others.max_by_key(|(_, matched)| matched.as_ref().map(|at| at.index));
-        nearest.map(|(id, _)| AgentId(*id))
-    }
-
     /// Carries out the change that was requested at this index, unless it is settled.
     async fn carry_out(&self, index: u64) -> Result<(), Failure> {
         let Some((change, judged_by)) = self.0.machine.requested(index) else { return Ok(()) };
@@ -296,11 +285,15 @@ impl Group {
         }
         // Told to hand over, Raft leads no more, whether or not the other can: one that is away would depose leader
         // after leader, each time this is asked again.
+        let last_index = metrics.borrow_and_update().last_log_index;
         loop {
+            let has_log =
+                self.candidates().iter().any(|(matched, id)| *id == to && *matched >= last_index);
+            let is_ready = has_log && self.can_lead(to, self.0.config.timings.election_max).await;
             if !metrics.borrow_and_update().state.is_leader() {
                 return Err(lost(raft));
             }
-            if self.answers(to) {
+            if is_ready {
                 break;
             }
             if metrics.changed().await.is_err() {
@@ -317,12 +310,6 @@ impl Group {
             }
         }
         Ok(())
-    }
-
-    /// Whether the member has acknowledged something to this leader lately.
-    fn answers(&self, member: AgentId) -> bool {
-        let last = self.0.link.gate.last_acknowledged(member.0);
-        last.is_some_and(|at| at.elapsed() <= self.0.config.timings.election_max)
     }
 }
 

@@ -432,11 +432,13 @@ impl Group {
         self.0.machine.halt(reason.to_owned());
     }
 
-    /// Transfers the leadership to the voter `successor`, if this agent leads. False if it still
-    /// leads afterwards.
+    /// Transfers the leadership to the voter `successor`, if this agent leads and that voter can
+    /// take over. False if this agent still leads afterwards.
     pub async fn yield_to(&self, successor: AgentId) -> bool {
         let Ok(raft) = self.raft() else { return false };
-        if leader_of(raft) == Some(self.0.config.me.id) {
+        if leader_of(raft) == Some(self.0.config.me.id)
+            && self.can_lead(successor, self.0.config.timings.election_max).await
+        {
             self.transfer(raft, successor).await;
         }
         leader_of(raft) != Some(self.0.config.me.id)

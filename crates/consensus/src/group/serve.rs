@@ -331,6 +331,7 @@ impl Group {
         reply.former = !is_member && self.0.machine.is_former(message.from);
         reply.applied = Some(self.0.machine.progress().borrow().applied);
         reply.has_entered = has_entered;
+        reply.is_restarting = self.0.renewal.is_cancelled() || self.ready(message).is_err();
         reply.declines_vote = !self.0.config.may_vote;
         reply.clock_ms = Some(self.0.link.clocks.own().0);
         encode(&reply.standing(self.log_end(), self.has_stopped_for_good())).into()

@@ -68,7 +68,7 @@ impl Group {
     }
 
     async fn hand_over(&self, raft: &Raft) {
-        if let Some(successor) = self.heir() {
+        if let Some(successor) = self.successor().await {
             self.transfer(raft, successor).await;
         }
     }
