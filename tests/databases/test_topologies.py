@@ -161,6 +161,25 @@ def postgres_standby_with_a_frozen_receiver_lags(servers: Servers) -> None:
     servers.finds(7002, POSTGRES, "pass lagging")
 
 
+def postgres_replay_lag_counts_only_if_commits_wait_for_replay(servers: Servers) -> None:
+    """One old statement waits for the standby, which flushes promptly and replays nothing."""
+    servers.serve("pg", 7001)
+    servers.serve("pg", 7002, "7001")
+    servers.finds(7002, POSTGRES, "pass standby")
+    servers.run("pg_set 7001 synchronous_standby_names '*'; pg 7001 'CREATE TABLE t (i int)'")
+    servers.run("pg 7002 'SELECT pg_wal_replay_pause()'")
+    servers.shows("pg 7002 'SELECT pg_get_wal_replay_pause_state()'", "paused")
+    servers.start(0, "while sleep 0.1; do echo 'INSERT INTO t VALUES (1);'; done | pg_session 7001")
+    # A batch waits only for moments. This session stands in for it, so that every probe sees the wait.
+    servers.start(1, "pg 7001 'SET synchronous_commit = remote_apply; INSERT INTO t VALUES (2)'")
+    waiting = "SELECT wait_event FROM pg_stat_activity WHERE now() - query_start > '5 s'"
+    servers.shows(f'pg 7001 "{waiting}"', "SyncRep")
+    servers.shows("""pg 7001 "SELECT replay_lag > '1 s' FROM pg_stat_replication" """, "t")
+    servers.finds(7001, POSTGRES, "pass primary")
+    servers.run("pg 7001 'ALTER ROLE probe SET synchronous_commit = remote_apply'")
+    servers.finds(7001, POSTGRES, "fail.*awaits_standby")
+
+
 def postgres_fails_while_a_wal_write_hangs(servers: Servers) -> None:
     """A session holds the lock for WAL writes during its commit_delay, so stopping it blocks all commits."""
     servers.serve("pg", 7001)
@@ -353,6 +372,7 @@ def main() -> None:
         postgres_names_the_cause_of_a_failure,
         postgres_with_a_full_temporary_volume_still_reports_its_standby,
         postgres_standby_with_a_frozen_receiver_lags,
+        postgres_replay_lag_counts_only_if_commits_wait_for_replay,
         postgres_fails_while_a_wal_write_hangs,
         pgbouncer_fails_only_without_its_server_or_free_slots,
         galera_node_serves_only_in_the_primary_component,

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use holdfast_audit::{AuditLog, Config, MemoryStore};
-use holdfast_consensus::{LogEnd, QuorumContact, RecoverError, RecoveryOrder};
+use holdfast_consensus::{GroupPace, LogEnd, QuorumContact, RecoverError, RecoveryOrder};
 use holdfast_failover::answers::Answers;
 use holdfast_failover::observation::Target;
 use holdfast_failover::overrides::Order;
@@ -64,6 +64,7 @@ pub(super) struct Replica {
     /// How far the group's time is past the last contact with a quorum, and past the wall clock.
     pub(super) since_contact: Mutex<Duration>,
     pub(super) renewals: Mutex<Vec<LeaseHolder>>,
+    pub(super) pace: Mutex<Option<GroupPace>>,
     /// Whether it says that there is a quorum.
     pub(super) quorum: watch::Sender<bool>,
     /// While it is lost, linearizable reads never return.
@@ -112,6 +113,7 @@ impl Replica {
             broken: Mutex::default(),
             since_contact: Mutex::default(),
             renewals: Mutex::default(),
+            pace: Mutex::default(),
             beats: Mutex::default(),
             undelivered: Mutex::default(),
             withheld: Mutex::default(),
@@ -337,6 +339,10 @@ impl Consensus for Replica {
     fn opinion_history(&self, service: &ServiceId) -> Option<OpinionHistory> {
         let state = self.state.lock().expect("not poisoned");
         OpinionLog::new(state.snapshot()).history(state.snapshot(), service, OpinionLog::MOST_TOLD)
+    }
+
+    fn pace(&self) -> Option<GroupPace> {
+        self.pace.lock().expect("not poisoned").clone()
     }
 
     fn state_hash(&self) -> (u64, Hash) {

@@ -1,5 +1,9 @@
 //! The endpoint of an exclusive service: only a quorum gives it a lease, and it hears of a withdrawal at once.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use holdfast_consensus::{GroupPace, Timings};
 use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_wire::pb::v1::authorization_service_client::AuthorizationServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
@@ -110,4 +114,27 @@ async fn a_lease_must_outlast_an_election() {
     assert_eq!(status.code(), Code::InvalidArgument);
     assert!(status.message().contains("set at least 5.0s"), "{status}");
     registry.apply_service(apply(db(5000))).await.expect("it is long enough");
+}
+
+#[tokio::test]
+async fn a_slow_network_refuses_only_a_new_or_shortened_lease() {
+    let node = node().await;
+    *node.replica.pace.lock().expect("not poisoned") = Some(GroupPace {
+        timings: Timings::from_millis(500, 1500, 3000),
+        measured: true,
+        round_trips: BTreeMap::new(),
+        distance: Duration::from_millis(330),
+        clock_offset_ms: 0,
+    });
+    let mut registry = registry(&node).await;
+    let new = pb::Service { failover: db(10_000).failover, ..service("other") };
+    for refused in [new, db(9000)] {
+        let status = registry.apply_service(apply(refused)).await.expect_err("too short");
+        assert!(status.message().contains("the voters' round trip is 330ms"), "{status}");
+    }
+    let mut edited = db(10_000);
+    edited.checks[0].fall += 1;
+    for accepted in [edited, db(11_000)] {
+        registry.apply_service(apply(accepted)).await.expect("the lease is no shorter");
+    }
 }
