@@ -54,7 +54,7 @@ impl Fault {
         Self::Restart(HARMLESS_RESTART - Duration::from_millis(random.random_range(100..1500)))
     }
 
-    fn inject(self, site: &Site, group: &mut Group) -> Result<()> {
+    pub(crate) fn inject(self, site: &Site, group: &mut Group) -> Result<()> {
         let server = &mut group.primary;
         let port = server.port;
         match self {
@@ -132,7 +132,7 @@ fn lose_packets(site: &Site, group: &Group, percent: u8) -> Result<()> {
 }
 
 /// Adds nftables rules, each given as a hook and a match.
-fn drop_packets(host: &Host, rules: &[(&str, &str)]) -> Result<()> {
+pub(crate) fn drop_packets(host: &Host, rules: &[(&str, &str)]) -> Result<()> {
     let mut script = "add table ip faults\n".to_owned();
     for (hook, matching) in rules {
         script +=
@@ -140,6 +140,11 @@ fn drop_packets(host: &Host, rules: &[(&str, &str)]) -> Result<()> {
         script += &format!("add rule ip faults {hook} {matching} drop\n");
     }
     host.nft(&script)
+}
+
+/// Removes all rules of [`drop_packets`].
+pub(crate) fn pass_packets(host: &Host) -> Result<()> {
+    host.nft("add table ip faults\ndelete table ip faults\n")
 }
 
 impl fmt::Display for Outage {

@@ -18,7 +18,7 @@ const MAX_FAILURE_PERCENT: u8 = 40;
 /// How far a drill may be from the outage, as a share of the outage.
 const DRILL_TOLERANCE: f64 = 0.25;
 /// unbound counts a TTL in whole seconds.
-const TTL_ROUNDING: Duration = Duration::from_secs(1);
+pub(crate) const TTL_ROUNDING: Duration = Duration::from_secs(1);
 const MAX_SILENCE: Duration = Duration::from_secs(10);
 const FINDINGS_SHOWN: usize = 20;
 

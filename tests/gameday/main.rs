@@ -10,11 +10,13 @@
 //! | `judge` | the rules that compare faults, observations and claims |
 //! | `operator` | traffic commands that overlap, and the answers that they must give |
 //! | `day`, `bench` | the test and the benchmark |
+//! | `delivery` | failovers through a DNS provider, Envoy and a watcher, with faults at each |
 //! | `lifecycle` | years of maintenance and disasters, handled by the manual |
 
 mod bench;
 mod claims;
 mod day;
+mod delivery;
 mod deployment;
 mod faults;
 mod judge;
@@ -61,6 +63,8 @@ struct Args {
 enum Command {
     /// Measure the time from a fault until every agent has the new answer.
     Bench(bench::Options),
+    /// Compare `status` with what clients get from BIND, Envoy and a gRPC watcher under faults.
+    Delivery(delivery::Options),
     /// Upgrade, maintain and recover a cluster with the commands of the manual.
     Lifecycle(lifecycle::Options),
 }
@@ -83,6 +87,7 @@ fn main() -> Result<()> {
     let result = match &args.command {
         None => day::run(&setup, &args.day, &mut random),
         Some(Command::Bench(options)) => bench::run(&setup, options, &mut random),
+        Some(Command::Delivery(options)) => delivery::run(&setup, options, &mut random),
         Some(Command::Lifecycle(options)) => lifecycle::run(&setup, options),
     };
     result.with_context(|| format!("the run with --seed {} failed", args.seed))

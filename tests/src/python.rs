@@ -7,6 +7,7 @@ use anyhow::{Result, bail};
 
 use crate::binary::workspace;
 use crate::cluster::Cluster;
+use crate::lab::Host;
 use crate::process::{Output, Process, run};
 
 /// Python with stubs for our API.
@@ -36,11 +37,17 @@ impl Python {
         Ok(Self { interpreter, stubs })
     }
 
-    fn command(&self, cluster: &Cluster, words: &[&str]) -> Command {
-        let mut command = cluster.client.command(&self.interpreter);
-        command.arg(workspace().join("tests/fixtures/client.py"));
-        command.arg(cluster.nodes()[0].api().to_string()).arg(&cluster.pki).args(words);
+    /// Returns the command for a script of the workspace that imports the stubs.
+    pub fn script(&self, host: &Host, path: &str) -> Command {
+        let mut command = host.command(&self.interpreter);
+        command.arg(workspace().join(path));
         command.env("PYTHONPATH", &self.stubs).env("PYTHONUNBUFFERED", "1");
+        command
+    }
+
+    fn command(&self, cluster: &Cluster, words: &[&str]) -> Command {
+        let mut command = self.script(&cluster.client, "tests/fixtures/client.py");
+        command.arg(cluster.nodes()[0].api().to_string()).arg(&cluster.pki).args(words);
         command
     }
 

@@ -26,9 +26,9 @@ const EXIT_UNAVAILABLE: i32 = 4;
 #[derive(Debug)]
 pub(crate) struct Agent {
     pub host: Host,
-    name: String,
-    region: &'static str,
-    machine: Booted,
+    pub name: String,
+    pub region: &'static str,
+    pub machine: Booted,
 }
 
 /// The agents that are running.
@@ -64,6 +64,10 @@ impl Agents {
         Ok(Self(agents))
     }
 
+    pub(crate) fn all(&self) -> &[Agent] {
+        &self.0
+    }
+
     pub(super) fn hosts(&self) -> Vec<Host> {
         self.0.iter().map(|agent| agent.host.clone()).collect()
     }
@@ -82,7 +86,7 @@ impl Agents {
     }
 
     /// The operator works on the last host, which is in neither site.
-    fn operator(&self) -> Result<&Booted> {
+    pub(crate) fn operator(&self) -> Result<&Booted> {
         Ok(&self.0.last().context("no agent runs")?.machine)
     }
 

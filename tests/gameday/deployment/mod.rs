@@ -20,7 +20,7 @@ use tempfile::TempDir;
 use tokio::time::Instant;
 
 use self::agents::{Agents, resource};
-use self::services::README_ZONE;
+use self::services::{EXTERNAL_ZONE, README_ZONE};
 use self::site::{PRIMARY, STANDBY, Site};
 
 const WEBHOOK_SECRET: &str = "whsec_Z2FtZWRheS1nYW1lZGF5LWdhbWVkYXkh";
@@ -39,6 +39,8 @@ pub(crate) struct Deployment {
     pub primary: Site,
     pub standby: Site,
     pub client: Host,
+    /// The host to which the resolver sends queries for external services.
+    pub provider: Host,
     pub receiver: Ear,
     started: Instant,
     _resolver: Resolver,
@@ -60,8 +62,14 @@ impl Deployment {
         let primary = Site::create(PRIMARY, lab.host("eu", address(21))?, &users)?;
         let standby = Site::create(STANDBY, lab.host("us", address(22))?, &users)?;
 
+        let provider = lab.host("provider", address(41))?;
+        let external = [provider.address];
         let servers = agents.addresses();
-        let zones = [(ZONE, servers.as_slice()), (README_ZONE, servers.as_slice())];
+        let zones = [
+            (ZONE, servers.as_slice()),
+            (README_ZONE, servers.as_slice()),
+            (EXTERNAL_ZONE, external.as_slice()),
+        ];
         let resolver = Resolver::start_with(&mut lab, dir.path(), &zones)?;
         let receiver = Ear::start(&mut lab, address(60))?;
         let webhook =
@@ -78,6 +86,7 @@ impl Deployment {
             primary,
             standby,
             client,
+            provider,
             receiver,
             started,
             _resolver: resolver,

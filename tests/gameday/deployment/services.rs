@@ -15,6 +15,8 @@ use crate::parallel;
 
 const README: Guide = Guide(include_str!("../../../README.md"));
 pub(super) const README_ZONE: &str = "example.test";
+/// The zone at the DNS provider.
+pub(crate) const EXTERNAL_ZONE: &str = "provider.test";
 const README_SERVICE: &str = "store";
 const FIRST_PORT: u16 = 10_000;
 const CONCURRENT_APPLIES: usize = 8;
@@ -24,6 +26,7 @@ const CONCURRENT_APPLIES: usize = 8;
 pub(crate) enum Source {
     Create,
     CreateFast,
+    CreateExternal,
     Readme,
 }
 
@@ -78,10 +81,15 @@ pub(crate) fn create(deployment: &Deployment, shapes: &[Shape]) -> Result<Vec<Gr
     let mut first: u16 = 1;
     for (shape, port) in shapes.iter().zip(FIRST_PORT..) {
         let end = first.checked_add(shape.count).context("a site has only 65,534 addresses")?;
+        let zone = if shape.source == Source::CreateExternal { EXTERNAL_ZONE } else { ZONE };
         let services = match (shape.source, shape.addresses) {
             (Source::Readme, _) => vec![Service::of_readme()],
-            (_, Addresses::Shared) => (first..end).map(|n| Service::new(n, first, port)).collect(),
-            (_, Addresses::Distinct) => (first..end).map(|n| Service::new(n, n, port)).collect(),
+            (_, Addresses::Shared) => {
+                (first..end).map(|n| Service::new(n, zone, first, port)).collect()
+            }
+            (_, Addresses::Distinct) => {
+                (first..end).map(|n| Service::new(n, zone, n, port)).collect()
+            }
         };
         first = end;
         let port = services.first().context("a group needs at least one service")?.port;
@@ -97,6 +105,7 @@ pub(crate) fn create(deployment: &Deployment, shapes: &[Shape]) -> Result<Vec<Gr
     };
     create_alike(agents, from(Source::CreateFast), "--fast")?;
     create_alike(agents, from(Source::Create), "")?;
+    create_alike(agents, from(Source::CreateExternal), "--external")?;
     if from(Source::Readme).next().is_some() {
         agents.apply(&README.block("Define a service", "yaml")?)?;
     }
@@ -137,10 +146,10 @@ pub(crate) fn export(agents: &Agents, service: &str) -> Result<Value> {
 }
 
 impl Service {
-    fn new(number: u16, address: u16, port: u16) -> Self {
+    fn new(number: u16, zone: &str, address: u16, port: u16) -> Self {
         let name = format!("web{number:05}");
         Self {
-            dns_name: format!("{name}.{ZONE}"),
+            dns_name: format!("{name}.{zone}"),
             name,
             primary: PRIMARY.address(address),
             standby: STANDBY.address(address),

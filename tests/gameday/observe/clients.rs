@@ -1,7 +1,7 @@
-//! One HTTP client for each service. It resolves the name through unbound before every request.
+//! One HTTP client for each service. It looks up the address before every request.
 
 use std::collections::BTreeMap;
-use std::io::{Read as _, Write as _};
+use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpStream};
 use std::path::Path;
 use std::process::Command;
@@ -30,6 +30,7 @@ pub(crate) enum Outcome {
     Primary,
     Standby,
     Failed,
+    /// The client has no address, or its local proxy is not running.
     Unresolved,
 }
 
@@ -43,14 +44,26 @@ pub(crate) struct Request {
 pub(crate) struct Clients(BTreeMap<String, Recorder<Vec<Request>>>);
 
 impl Clients {
+    /// Starts clients that resolve their names through unbound.
     pub(crate) fn start(deployment: &Deployment, services: &[Service]) -> Self {
+        Self::start_with(deployment, services, |service| resolve(resolver::ADDRESS, service))
+    }
+
+    /// Starts clients that connect to the address that `locate` returns.
+    pub(crate) fn start_with(
+        deployment: &Deployment,
+        services: &[Service],
+        locate: impl Fn(&Service) -> Result<Ipv4Addr> + Clone + Send + 'static,
+    ) -> Self {
         let start = |service: Service| {
             let name = service.name.clone();
             let ca = deployment.dir().join(CA_FILE);
+            let locate = locate.clone();
             let recorder =
                 Recorder::start(&deployment.client, PAUSE, Vec::new(), move |recorder| {
                     let started = Instant::now();
-                    let outcome = request(&service, &ca);
+                    let outcome = locate(&service)
+                        .map_or(Outcome::Unresolved, |address| request(&service, address, &ca));
                     recorder.log().push(Request { started, outcome });
                 });
             (name, recorder)
@@ -64,8 +77,7 @@ impl Clients {
     }
 }
 
-fn request(service: &Service, ca: &Path) -> Outcome {
-    let Ok(address) = resolve(service) else { return Outcome::Unresolved };
+fn request(service: &Service, address: Ipv4Addr, ca: &Path) -> Outcome {
     let body = match service.port {
         HTTPS => get_with_tls(service, address, ca),
         _ => get(service, address),
@@ -73,14 +85,19 @@ fn request(service: &Service, ca: &Path) -> Outcome {
     match body {
         Ok(region) if region == PRIMARY.region => Outcome::Primary,
         Ok(region) if region == STANDBY.region => Outcome::Standby,
+        Err(error) if address.is_loopback() && !is_timeout(&error) => Outcome::Unresolved,
         _ => Outcome::Failed,
     }
 }
 
-fn resolve(service: &Service) -> Result<Ipv4Addr> {
+fn is_timeout(error: &anyhow::Error) -> bool {
+    error.downcast_ref::<io::Error>().is_some_and(|it| it.kind() == io::ErrorKind::WouldBlock)
+}
+
+pub(crate) fn resolve(server: Ipv4Addr, service: &Service) -> Result<Ipv4Addr> {
     let mut query = address_query(service)?;
     query.metadata.recursion_desired = true;
-    let response = dns::over_udp((resolver::ADDRESS, 53).into(), query, DNS_TIMEOUT)?;
+    let response = dns::over_udp((server, 53).into(), query, DNS_TIMEOUT)?;
     match response.answers.first().map(|record| &record.data) {
         Some(RData::A(address)) => Ok(address.0),
         _ => bail!("the response has no address"),
@@ -90,7 +107,9 @@ fn resolve(service: &Service) -> Result<Ipv4Addr> {
 fn get(service: &Service, address: Ipv4Addr) -> Result<String> {
     let mut stream = TcpStream::connect_timeout(&(address, service.port).into(), HTTP_TIMEOUT)?;
     stream.set_read_timeout(Some(HTTP_TIMEOUT))?;
-    stream.write_all(format!("GET / HTTP/1.0\r\nHost: {}\r\n\r\n", service.dns_name).as_bytes())?;
+    let name = &service.dns_name;
+    let head = format!("GET / HTTP/1.1\r\nHost: {name}\r\nConnection: close\r\n\r\n");
+    stream.write_all(head.as_bytes())?;
     let mut response = String::new();
     stream.read_to_string(&mut response)?;
     Ok(response.split_once("\r\n\r\n").context("the response has no body")?.1.to_owned())
