@@ -1,6 +1,8 @@
 //! External services at other DNS providers: real BIND and Knot, and imitations of Route 53 and
 //! Cloudflare (`tests/fixtures/dns_providers.py`).
 
+mod conformance;
+
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
