@@ -285,6 +285,7 @@ fn status(entry: &pb::ServiceEntry) -> Result<ServiceStatus> {
     let ttl = status.ttl.ok_or_else(|| anyhow!("a status without a TTL"))?;
     Ok(ServiceStatus {
         allows_cname: true,
+        deliveries: Vec::new(),
         ttl_floor: Duration::ZERO,
         spec: Arc::new(Service::from_proto(spec)?),
         revision: entry.revision,

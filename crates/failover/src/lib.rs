@@ -19,6 +19,7 @@ pub mod candidate_answers;
 pub mod capacity;
 pub mod combine;
 pub mod decision;
+pub mod delivery;
 pub mod diagnosis;
 pub mod ejection;
 mod failure_ratio;

@@ -6,12 +6,15 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_types::id::{AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, RegionName};
+use holdfast_types::id::{
+    AgentId, AgentName, BootId, CheckName, EndpointName, Epoch, RegionName, ResourceName,
+};
 use holdfast_types::spec::{AddressFamily, CheckKind, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::decision::{Selection, Step};
+use crate::delivery::Delivery;
 use crate::flapping::Flaps;
 use crate::host_names::Hosts;
 use crate::opinions::CountedOpinions;
@@ -117,9 +120,21 @@ pub struct ServiceStatus {
     pub leased: BTreeMap<EndpointName, EndpointLease>,
     /// `false` at a zone apex and with `dns.flatten`.
     pub allows_cname: bool,
+    /// State at each DNS provider that writes the name.
+    pub deliveries: Vec<Delivery>,
 }
 
 impl ServiceStatus {
+    /// Returns the state at a provider, if that provider writes the name.
+    pub fn delivery(&self, provider: &ResourceName) -> Option<&Delivery> {
+        self.deliveries.iter().find(|it| it.provider == *provider)
+    }
+
+    /// Returns the longest time for which a resolver may cache an answer from before `now`.
+    pub fn longest_ttl(&self, now: Timestamp) -> Duration {
+        self.deliveries.iter().map(|it| it.ttl).fold(self.ttl.longest_at(now), Duration::max)
+    }
+
     /// Returns the service as its manifest defines it, without leased endpoints.
     pub fn declared(&self) -> Arc<Service> {
         without_leased(&self.spec, &self.leased)

@@ -150,6 +150,7 @@ mod tests {
             hosts: Default::default(),
             leased: Default::default(),
             allows_cname: true,
+            deliveries: Vec::new(),
         }
     }
 

@@ -85,6 +85,8 @@ pub struct View {
     pub drift: Arc<crate::resources::drift::Drifts>,
     /// The last evacuation of each region.
     pub evacuations: crate::recovery::evacuation::Evacuations,
+    /// DNS providers that accept no changes.
+    pub failing_providers: Arc<holdfast_failover::delivery::FailingProviders>,
     /// Sealing keys of the agents, and the one that seals.
     pub sealing: Arc<crate::access::sealing::SealingState>,
     /// What this region group has from the global group.

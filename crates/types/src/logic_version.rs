@@ -238,6 +238,8 @@ pub const NEW_NAMES_INHERIT: u32 = 19;
 /// The pipeline decides from override records; traffic commands are atomic, evacuations are
 /// stored, and overrides and health follow a rename.
 pub const OVERRIDE_RECORDS: u32 = 19;
+/// Services record what each DNS provider has accepted, and plans, drills, SLOs and alerts read it.
+pub const PROVIDER_DELIVERY: u32 = 19;
 /// A removal is refused if it would take the quorum of a region group.
 pub const REGION_QUORUM_GUARD: u32 = 19;
 /// A region group can own a zone below one of the global group, which delegates it.

@@ -90,7 +90,7 @@ async fn look(
 ) -> Option<(ServiceId, Epoch)> {
     let status = view.services.get(&id)?;
     let epoch = status.epoch;
-    // No name server of ours answers an external service, so there is nothing to wait for.
+    // No name server of ours answers an external service, and the step itself waits for providers.
     if status.spec.dns.external {
         return Some((id, epoch));
     }

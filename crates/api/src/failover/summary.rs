@@ -4,7 +4,8 @@ use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelecto
 use holdfast_failover::status::ServiceStatus;
 use holdfast_state::View;
 use holdfast_state::analysis::summary::{
-    self, FailoverObstacle, OverrideState, OverrideSummary, ServiceSummary, describe_move,
+    self, DeliverySummary, FailoverObstacle, OverrideState, OverrideSummary, ServiceSummary,
+    describe_move,
 };
 use holdfast_types::Timestamp;
 use holdfast_types::time::millis;
@@ -20,6 +21,7 @@ pub(super) fn brief(summary: &ServiceSummary<'_>) -> pb::ServiceSummary {
         serving_pools: names(&summary.serving_pools),
         away_from: summary.away_from.map(ToString::to_string),
         last_move: None,
+        deliveries: summary.deliveries.iter().map(delivery).collect(),
         overrides: summary.overrides.iter().map(|it| with_state(it, brief_record)).collect(),
         failover: Some(pb::FailoverReadiness {
             ready: obstacles.is_empty(),
@@ -55,7 +57,25 @@ pub(super) fn full(
         text: summary.failover.describe(),
         ..failover
     });
-    pb::ServiceSummary { last_move, overrides: overrides.collect(), failover, ..brief }
+    let deliveries = summary
+        .deliveries
+        .iter()
+        .map(|it| pb::DeliverySummary { text: it.describe(view), ..delivery(it) })
+        .collect();
+    pb::ServiceSummary { last_move, overrides: overrides.collect(), failover, deliveries, ..brief }
+}
+
+fn delivery(summary: &DeliverySummary<'_>) -> pb::DeliverySummary {
+    pb::DeliverySummary {
+        provider: summary.delivery.provider.to_string(),
+        delivered: summary.delivery.is_delivered(),
+        behind: summary.is_behind(),
+        cause: summary.cause.map_or(0, |cause| cause.to_proto()),
+        pools: names(summary.outdated_pools()),
+        served: count(summary.outdated.len()),
+        served_down: count(summary.outdated_down),
+        text: String::new(),
+    }
 }
 
 /// Returns the evacuations in force.
@@ -164,6 +184,7 @@ fn obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle {
     match obstacle {
         FailoverObstacle::NoQuorum => Message::NoQuorum,
         FailoverObstacle::ZoneMoving => Message::ZoneMoving,
+        FailoverObstacle::DnsProvider(..) => Message::DnsProvider,
         FailoverObstacle::ObserveMode => Message::ObserveMode,
         FailoverObstacle::Paused(_) => Message::Paused,
         FailoverObstacle::Pinned(_) => Message::Pinned,

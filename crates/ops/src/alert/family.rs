@@ -68,7 +68,7 @@ pub enum AlertFamily {
     DiskFull,
     /// The disk of an agent takes no data.
     DiskHangs,
-    /// The leader cannot keep a DNS provider in sync.
+    /// A DNS provider fails, or lacks the current answer of a service.
     DnsProviderLags,
     /// The last run of a drill has failed.
     DrillFailed,
@@ -362,9 +362,11 @@ impl AlertFamily {
         matches!(self, Self::BreakglassUsed | Self::EmergencyChange | Self::EmergencyReviewOverdue)
     }
 
-    /// Returns the part of the state that alerts of the family are about.
-    pub(super) fn scope(self) -> Scope {
+    /// Returns the part of the state that an alert of the family is about.
+    pub(super) fn scope(self, subject: &str) -> Scope {
         match self {
+            // `SERVICE:PROVIDER`, as opposed to a provider or an agent.
+            Self::DnsProviderLags if subject.contains(':') => Scope::Service,
             Self::AllDown
             | Self::BudgetBurnsFast
             | Self::BudgetBurnsSlowly

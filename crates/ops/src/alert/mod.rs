@@ -215,7 +215,7 @@ impl AlertKey {
         if family == OUTSIDE {
             return String::from(&*self.0);
         }
-        match AlertFamily::named(family).map(AlertFamily::scope) {
+        match AlertFamily::named(family).map(|family| family.scope(subject)) {
             Some(Scope::Service) => {
                 let (service, _) = subject.split_once(':').unwrap_or((subject, ""));
                 ["service/", service].concat()

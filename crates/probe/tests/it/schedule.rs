@@ -335,6 +335,7 @@ fn declared_at(revision: u64, services: &[Service]) -> View {
             hosts: Default::default(),
             leased: Default::default(),
             allows_cname: true,
+            deliveries: Vec::new(),
         })
     };
     let services = services.iter().map(|spec| (spec.id.clone(), status(spec))).collect();

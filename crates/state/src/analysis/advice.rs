@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use holdfast_failover::decision::BlockReason;
 use holdfast_failover::intent::{Intent, IntentEffect};
+use holdfast_failover::outages::Outage;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
@@ -18,7 +19,7 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
-use super::summary::{OverrideState, OverrideSummary, RecordReader, why_blocked};
+use super::summary::{DeliverySummary, OverrideState, OverrideSummary, RecordReader, why_blocked};
 use crate::access::expiry;
 use crate::view::View;
 
@@ -181,7 +182,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::DiskFull) => format!("the disk of agent {subject} is nearly full"),
         Some(F::DiskHangs) => format!("the disk of agent {subject} is not accepting writes"),
         Some(F::SealingKeysFail) => format!("agent {subject} has a problem with its sealing keys"),
-        Some(F::DnsProviderLags) => format!("agent {subject} cannot keep a DNS provider in sync"),
+        Some(F::DnsProviderLags) => describe_provider_alert(view, key, service, part),
         Some(F::DrillFailed) => format!("drill {subject} has failed"),
         Some(F::DrillOverdue) => format!("the drill of {service} is overdue"),
         Some(F::DrillRunning) => format!("drill {subject} is running"),
@@ -235,8 +236,54 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
     format!("run {id} of plan {}: {text}", run.plan)
 }
 
+/// Returns the deliveries of the service that an alert is about.
+fn deliveries<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySummary<'a>> {
+    let status = key.service().and_then(|id| view.services.get(&id));
+    status.map(|status| DeliverySummary::all(view, status)).unwrap_or_default()
+}
+
+/// Returns a provider that still answers only endpoints that are down, although another is up.
+fn provider_outage<'a>(view: &'a View, key: &AlertKey) -> Option<DeliverySummary<'a>> {
+    let status = view.services.get(&key.service()?)?;
+    status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
+    deliveries(view, key).into_iter().find(|it| it.outage() == Outage::Major)
+}
+
+/// The subject is a service with a provider, a provider, or below logic version 19 an agent.
+fn describe_provider_alert(view: &View, key: &AlertKey, subject: &str, provider: &str) -> String {
+    if !provider.is_empty() {
+        let mut lagging = deliveries(view, key).into_iter().filter(|it| it.cause.is_some());
+        return match lagging.find(|it| it.delivery.provider.as_str() == provider) {
+            Some(summary) => format!("{subject}: {}", summary.describe(view)),
+            None => format!("{subject}: DNS provider {provider} is behind"),
+        };
+    }
+    if !label_of(view, key, "agent").is_empty() {
+        return format!("agent {subject} cannot keep a DNS provider in sync");
+    }
+    let mut text = format!("DNS provider {subject} accepts no changes");
+    if let Some((name, failure)) = view.failing_providers.iter().find(|it| it.0.as_str() == subject)
+    {
+        let mut waiting = view
+            .services
+            .iter()
+            .filter(|(_, status)| status.delivery(name).is_some_and(|it| !it.is_delivered()));
+        if let Some((first, _)) = waiting.next() {
+            text += &match waiting.count() {
+                0 => format!(", and lacks the answer of {first}"),
+                more => format!(", and lacks the answers of {first} and {more} more"),
+            };
+        }
+        text += &format!(": {}", failure.problem);
+    }
+    text
+}
+
 /// Says that a pool has failed, and which one serves.
 fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> String {
+    if let Some(lag) = deliveries(view, key).iter().find(|it| it.is_behind()) {
+        return format!("pool {pool} of {service} has failed, but {}", lag.describe(view));
+    }
     let status = key.service().and_then(|id| view.services.get(&id));
     let serving = status.and_then(|status| status.selection.active.as_ref());
     if let Some(status) = status
@@ -307,6 +354,7 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     }
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
     let why = why.or_else(|| harmful_pin(view, key).map(|pin| pin.to_string()));
+    let why = provider_outage(view, key).map(|it| it.describe(view)).or(why);
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
         return format!("{service} has no primary: only standbys are up");
@@ -425,6 +473,9 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
     use AlertFamily as F;
     if key.tested().is_some() {
         return "holdfast alert list".into();
+    }
+    if key.family() == Some(F::ServiceDown) && provider_outage(view, key).is_some() {
+        return "holdfast dns providers".into();
     }
     let service = key.service();
     let status = service.as_ref().and_then(|id| view.services.get(id));

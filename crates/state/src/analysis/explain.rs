@@ -12,6 +12,7 @@ mod authorization;
 mod changes;
 mod checks;
 mod convergence;
+mod deliveries;
 mod guidance;
 mod load;
 mod overrides;
@@ -103,6 +104,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .with(roles::primaries(status))
         .with(roles::readers(status))
         .with(ttl(status, now))
+        .with(deliveries::reasons(view, status, now))
         .with(convergence::last_convergence(status))
         .with(abstentions::reasons(status))
         .with(checks::reasons(status, now))

@@ -5,6 +5,7 @@
 //! once, so that a summary costs no more in a large cluster than in a small one.
 
 mod blocked;
+mod deliveries;
 mod evacuations;
 mod overrides;
 mod readiness;
@@ -21,6 +22,7 @@ use holdfast_types::id::PoolName;
 use holdfast_types::time::Timestamp;
 
 pub(crate) use self::blocked::why_blocked;
+pub use self::deliveries::DeliverySummary;
 pub use self::evacuations::{EvacuationSummary, evacuations, reported_placement};
 pub(crate) use self::overrides::AnswerFacts;
 use self::overrides::attribution;
@@ -43,11 +45,14 @@ pub struct ServiceSummary<'a> {
     pub overrides: Vec<OverrideSummary>,
     /// Whether it would fail over now.
     pub failover: FailoverReadiness<'a>,
+    /// State at each DNS provider that writes the name.
+    pub deliveries: Vec<DeliverySummary<'a>>,
 }
 
 /// Summarizes the services of one view.
 #[derive(Debug)]
 pub struct Summarizer<'a> {
+    view: &'a View,
     records: RecordReader<'a>,
     cluster: ClusterFacts<'a>,
 }
@@ -55,7 +60,11 @@ pub struct Summarizer<'a> {
 impl<'a> Summarizer<'a> {
     /// Indexes a view. Only the agent knows the time, and whether it has a quorum.
     pub fn new(view: &'a View, now: Timestamp, has_quorum: bool) -> Self {
-        Self { records: RecordReader::new(view), cluster: ClusterFacts::new(view, now, has_quorum) }
+        Self {
+            view,
+            records: RecordReader::new(view),
+            cluster: ClusterFacts::new(view, now, has_quorum),
+        }
     }
 
     /// Returns the summary of a service of the view.
@@ -71,6 +80,7 @@ impl<'a> Summarizer<'a> {
             last_move: status.guidance.last_move.as_deref(),
             overrides: OverrideSummary::all(status, &records),
             failover: self.cluster.readiness(status, &records),
+            deliveries: DeliverySummary::all(self.view, status),
         }
     }
 }

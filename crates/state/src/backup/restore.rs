@@ -222,6 +222,7 @@ fn skip_serials(backup: &mut Snapshot, index: u64, at: Timestamp) {
 /// Removes the lost agents with their opinions, and gives each answer the epoch of the restore.
 fn forget_observers(backup: &mut Snapshot, index: u64) {
     backup.agents.clear();
+    backup.failing_providers = Arc::default();
     Arc::make_mut(&mut backup.sealing).held.clear();
     // The global group may be another one by now, whose log is shorter.
     if let Some(had) = backup.inheritance.as_mut().map(Arc::make_mut) {
@@ -230,6 +231,8 @@ fn forget_observers(backup: &mut Snapshot, index: u64) {
     for id in backup.services.keys().cloned().collect::<Vec<ServiceId>>() {
         let Some(service) = backup.services.get_mut(&id).map(Arc::make_mut) else { continue };
         service.epoch = Epoch(index.saturating_add(backup.ownership.lead));
+        // The providers may have accepted other answers since the backup.
+        service.deliveries.clear();
         let checks = service.endpoints.values_mut().flat_map(|one| one.checks.values_mut());
         checks.for_each(|check| check.opinions.clear());
     }

@@ -47,6 +47,7 @@ impl State {
             self.skip_serials(work.index);
         }
         self.doubt_authorizations(work, left_out);
+        self.update_all_deliveries();
         let (left_out, reason) = (left_out.clone(), String::from(reason));
         work.emit(None, Event::GroupRecovered { generation, survivor, left_out, reason });
         Ok(Reply::Done)

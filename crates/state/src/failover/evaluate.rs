@@ -57,6 +57,7 @@ impl State {
             self.settle_authorization(work, id);
             self.keep_writer(work, id);
             self.settle_ttl(work, id);
+            self.update_deliveries(id);
             self.schedule_abandoned(id);
             self.published.mark(id);
         }

@@ -5,6 +5,7 @@ mod budgets;
 mod check_effects;
 pub(crate) mod commands;
 mod decide;
+pub(crate) mod deliveries;
 mod endpoint_roles;
 mod evaluate;
 mod expected_downtime;

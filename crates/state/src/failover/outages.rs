@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 
+use holdfast_failover::delivery::Delivery;
 use holdfast_failover::outages::{Outage, Outages};
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{EndpointName, ServiceId};
@@ -14,6 +15,19 @@ use crate::{ServiceState, Snapshot};
 impl ServiceState {
     fn is_down(&self, endpoint: &EndpointName) -> bool {
         self.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
+    }
+
+    fn fails_clients(&self, name: &EndpointName) -> bool {
+        // The verdict on an ejected endpoint comes and goes, but its page must not.
+        let is_ejected = self.endpoints.get(name).is_some_and(|endpoint| endpoint.ejected);
+        self.is_down(name) || is_ejected || self.excludes_by_role(name)
+    }
+
+    /// Returns the outage that an outdated answer causes for the clients of a provider.
+    pub(crate) fn outage_at(&self, delivery: &Delivery) -> Outage {
+        let outdated = delivery.outdated(&self.spec, self.epoch);
+        let dead = outdated.iter().filter(|it| self.fails_clients(&it.endpoint)).count();
+        outage_among(dead, outdated.len())
     }
 
     /// Returns the address family whose clients get no working address, unless all is down.
@@ -32,13 +46,27 @@ impl ServiceState {
     }
 }
 
-/// Returns the outage that clients of a service have. Most clients of IPv6 can fall back to IPv4.
+/// Returns the outage of an answer in which `dead` of `all` endpoints fail.
+pub(crate) fn outage_among(dead: usize, all: usize) -> Outage {
+    match dead {
+        0 => Outage::None,
+        _ if dead == all => Outage::Major,
+        _ => Outage::Partial,
+    }
+}
+
+/// Returns the outage that clients of a service have.
+///
+/// A provider counts only once it is overdue, so that an ordinary failover pages nobody.
 pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
+    let overdue = service.deliveries.iter().filter(|it| it.is_overdue());
+    overdue.map(|it| service.outage_at(it)).fold(outage_of_answer(data, service), Outage::max)
+}
+
+/// Returns the outage with the current answer. Most clients of IPv6 can fall back to IPv4.
+pub(crate) fn outage_of_answer(data: &Snapshot, service: &ServiceState) -> Outage {
     let (served, family) = (&service.selection.served, service.failing_family(data));
-    // The verdict on an ejected endpoint comes and goes, but its page must not.
-    let is_ejected = |name| service.endpoints.get(name).is_some_and(|endpoint| endpoint.ejected);
-    let fails = |name| service.is_down(name) || is_ejected(name) || service.excludes_by_role(name);
-    let dead = served.iter().filter(|one| fails(&one.endpoint)).count();
+    let dead = served.iter().filter(|one| service.fails_clients(&one.endpoint)).count();
     let is_whole = service.selection.refused || dead > 0 && dead == served.len();
     if is_whole
         || service.write_outage().is_some_and(|it| it.alerts)

@@ -5,6 +5,7 @@
 //! it. A refusal is replicated like any other result, so a repeated request gets the same one.
 
 mod actor;
+mod label;
 mod rejection;
 mod reply;
 
@@ -582,6 +583,8 @@ pub enum Command {
         /// Its addresses; none if it does not serve DNS.
         addresses: Vec<core::net::IpAddr>,
     },
+    /// Records which answers a DNS provider has accepted.
+    RecordDelivery(Box<holdfast_failover::delivery::ProviderReport>),
 }
 
 impl Command {
@@ -607,92 +610,6 @@ impl Command {
             }
             Self::ApplyService { service, .. } => [service.dns.name.clone()].into(),
             _ => Vec::new(),
-        }
-    }
-
-    /// Name of the command in metrics, logs and the audit log.
-    #[expect(clippy::too_many_lines, reason = "one alternative each")]
-    pub fn label(&self) -> &'static str {
-        match self {
-            // One request of a client, whose refusals are recorded alike.
-            Self::ApplyZone { .. } | Self::PatchZone { .. } => "apply_zone",
-            Self::DeleteZone { .. } => "delete_zone",
-            Self::ChangeCredentials(change) => change.label(),
-            Self::ChangeDrill(change) => change.label(),
-            Self::ChangeSealing(change) => change.label(),
-            Self::ChangeAccess(change) => change.label(),
-            Self::ChangeRegion(change) => change.label(),
-            Self::MoveZone(step) => step.label(),
-            Self::Inherit(_) => "inherit",
-            Self::RecordDrillSight { .. } => "record_drill_sight",
-            Self::Noted { change, .. } => change.label(),
-            Self::SettleChange { .. } => "settle_change",
-            Self::DecideApproval { .. } => "decide_approval",
-            Self::ReleaseResource { .. } => "release_resource",
-            Self::SetSwitches { .. } => "set_switches",
-            Self::CheckRight(_) => "check_right",
-            Self::Attest(_) => "attest",
-            Self::ApplyResource { .. } => "apply_resource",
-            Self::DeleteResource { .. } => "delete_resource",
-            Self::ApplyTsigKey { .. } => "apply_tsig_key",
-            Self::RemoveTsigKey { .. } => "remove_tsig_key",
-            Self::UpdateZone(_) => "update_zone",
-            Self::ChangeSigning { .. } => "change_signing",
-            Self::RecordZoneCopy { .. } => "record_zone_copy",
-            Self::RecordZoneSource { .. } => "record_zone_source",
-            Self::ApplyService { .. } => "apply_service",
-            Self::DeleteService { .. } => "delete_service",
-            Self::RegisterEndpoint { .. } => "register_endpoint",
-            Self::DeregisterEndpoint { .. } => "deregister_endpoint",
-            Self::RegisterLeased(_) => "register_leased",
-            Self::RenewLease { .. } => "renew_lease",
-            Self::RecordObservations(_) => "record_observations",
-            Self::AcknowledgeWithdrawals { .. } => "acknowledge_withdrawals",
-            Self::ExpireLeases { .. } => "expire_leases",
-            Self::ReleaseAuthorization { .. } => "release_authorization",
-            Self::RecordHeartbeats { .. } => "record_heartbeats",
-            Self::RecordConvergence { .. } => "record_convergence",
-            Self::SilenceObserver { .. } => "silence_observer",
-            Self::SetOverride { .. } => "set_override",
-            Self::ClearOverride { .. } => "clear_override",
-            Self::Pause { .. } => "pause",
-            Self::Resume { .. } => "resume",
-            Self::ResumeMonitoring { .. } => "resume_monitoring",
-            Self::AdmitAgent { .. } => "admit_agent",
-            Self::RemoveAgent { .. } => "remove_agent",
-            Self::RequestMembership(_) => "request_membership",
-            Self::BeginTerm { .. } => "begin_term",
-            Self::ChangeSettings(_) => "change_settings",
-            Self::AdvanceTime => "advance_time",
-            Self::RaiseLogicVersion { .. } => "raise_logic_version",
-            Self::RecoverGroup { .. } => "recover_group",
-            Self::AcknowledgeAlert { .. } => "acknowledge_alert",
-            Self::DeclareRoles { .. } => "declare_roles",
-            Self::DeclareDnsAddresses { .. } => "declare_dns_addresses",
-            Self::RecordAddresses { .. } => "record_addresses",
-            Self::ReportConditions { .. } => "report_conditions",
-            Self::ChangeOutbox { .. } => "change_outbox",
-            Self::RecordPlan { .. } => "record_plan",
-            Self::OpenIncident(_) => "open_incident",
-            Self::ChangeIncident { .. } => "change_incident",
-            Self::ChangeRetention { change, .. } => change.label(),
-            Self::ReportRetention(_) => "report_retention",
-            Self::ReportChange(_) => "report_change",
-            Self::ReportAlerts { .. } => "report_alerts",
-            Self::RecordEvents { .. } => "record_events",
-            Self::ReplaySpool(_) => "replay_spool",
-            Self::KeepWatch => "keep_watch",
-            Self::StartRun(_) => "start_run",
-            Self::ChangeRun { .. } => "change_run",
-            Self::ReportBackup { .. } => "report_backup",
-            Self::ReportHeadroom { .. } => "report_headroom",
-            Self::RecordSeen { .. } => "record_seen",
-            Self::ChangeCall { .. } => "change_call",
-            Self::ChangeGuardCall { .. } => "change_guard_call",
-            Self::TestHook(_) => "test_hook",
-            Self::SetPause { .. } => "set_pause",
-            Self::EndPause { .. } => "end_pause",
-            Self::Steer { request, .. } => request.label(),
         }
     }
 }

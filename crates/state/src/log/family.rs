@@ -90,6 +90,7 @@ impl Command {
             | Self::AcknowledgeWithdrawals { .. }
             | Self::ReleaseAuthorization { .. }
             | Self::RecordConvergence { .. }
+            | Self::RecordDelivery(_)
             | Self::RecordDrillSight { .. }
             | Self::RecordZoneCopy { .. }
             | Self::RecordZoneSource { .. }

@@ -43,6 +43,9 @@ pub(super) fn own_causes(
     if family == F::OverrideUnmet && !labels.get("pool").is_empty() {
         causes.push(AlertKey::of_part(F::FailedOver.label(), id, labels.get("pool")));
     }
+    if family == F::DnsProviderLags {
+        causes.push(AlertKey::new(family.label(), labels.get("provider")));
+    }
     if has_pool {
         let pool = labels.get("pool");
         if service.selection.active.as_ref().is_none_or(|active| active.as_str() == pool) {

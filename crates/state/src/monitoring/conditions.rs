@@ -11,6 +11,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::decision::{Basis, BlockReason};
+use holdfast_failover::delivery::LagCause;
 use holdfast_failover::outages::Outage;
 use holdfast_failover::overrides::{Order, Override, Pause};
 use holdfast_failover::pauses::PausedPart;
@@ -37,7 +38,7 @@ use super::slos::of_objectives;
 use super::unmet_overrides::{alerting_override, failed_target, is_lost_target};
 use crate::access::breakglass;
 use crate::failover::observers::lacks_observers;
-use crate::failover::outages::outage_of;
+use crate::failover::outages::{outage_of, outage_of_answer};
 use crate::failover::sweeps::SweepScope;
 use crate::store::index::{JourneyIndex, RegionIndex};
 use crate::{AgentState, EndpointState, ServiceState, Snapshot, ZoneState};
@@ -181,7 +182,7 @@ pub(crate) fn failures(
     let all = [
         (AlertFamily::ServiceDown, outage == Outage::Major),
         (AlertFamily::AllDown, chose && service.selection.basis == Basis::AllDown && !is_over),
-        (AlertFamily::FailoverBlocked, outage != Outage::None && is_held),
+        (AlertFamily::FailoverBlocked, is_held && outage_of_answer(data, service) != Outage::None),
     ];
     all.into_iter().filter(|(_, holds)| *holds).map(|(family, _)| family)
 }
@@ -232,6 +233,7 @@ pub(crate) fn of_service<'a>(
         about.holds(AlertFamily::DrillOverdue, "", &[]);
     }
     about.judge_degradation();
+    about.judge_deliveries();
     about.judge_endpoints();
     about.judge_overrides();
     if data.logic_version >= EARLY_WARNINGS {
@@ -264,6 +266,19 @@ impl OfService<'_> {
         }
         if lacks_observers(self.data, &service.spec) {
             self.holds(family, "observers", &[("cause", "observers")]);
+        }
+    }
+
+    /// Raises an alert for each overdue provider, unless its records are kept on purpose.
+    fn judge_deliveries(&mut self) {
+        let service = self.service;
+        for delivery in service.deliveries.iter().filter(|it| it.is_overdue()) {
+            let cause = delivery.cause(&self.data.failing_providers);
+            if let Some(cause) = cause.filter(|cause| *cause != LagCause::Held) {
+                let provider = delivery.provider.as_str();
+                let labels = [("provider", provider), ("cause", cause.label())];
+                self.holds(AlertFamily::DnsProviderLags, provider, &labels);
+            }
         }
     }
 
@@ -414,7 +429,10 @@ impl OfService<'_> {
         ];
         let follows = !matches!(
             family,
-            AlertFamily::CheckUnjudged | AlertFamily::DrillOverdue | AlertFamily::OverrideEnds
+            AlertFamily::CheckUnjudged
+                | AlertFamily::DnsProviderLags
+                | AlertFamily::DrillOverdue
+                | AlertFamily::OverrideEnds
         );
         let mut severity = family.severity(spec.dns.tier);
         if follows && (!self.above.is_empty() || self.is_untried()) {
@@ -517,6 +535,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     let failing = data.outbox.failing.iter().filter(|(_, one)| one.confirmed);
     holding.extend(failing.map(|(receiver, _)| of_receiver(data, receiver)));
     holding.extend(data.incidents.iter().flat_map(|(id, one)| of_incident(data, *id, one)));
+    holding.extend(failing_providers(data));
     holding.extend(breakglass::conditions(data));
     holding.extend(crate::recovery::plan_runner::conditions(data));
     holding.extend(crate::backup::report_backup::conditions(data));
@@ -544,6 +563,22 @@ fn of_incident(
         let labels = labels.iter().chain([("incident", id.as_str())]);
         let condition = Condition::new(family, incident.severity, labels);
         (AlertKey::new(family.label(), &id), condition)
+    })
+}
+
+/// Returns the conditions of the DNS providers that accept no changes.
+fn failing_providers(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
+    let family = AlertFamily::DnsProviderLags;
+    let failing = data.failing_providers.iter().filter(|(_, it)| it.alerts_at() <= data.at);
+    failing.map(move |(name, failure)| {
+        let owner = data.owners.get(&format!("dnsprovider/{name}"));
+        let labels = [
+            ("provider", name.as_str()),
+            ("cause", failure.problem.cause.label()),
+            ("owner", owner.map_or("", String::as_str)),
+        ];
+        let condition = Condition::new(family, family.severity(None), labels);
+        (AlertKey::new(family.label(), name.as_str()), condition)
     })
 }
 

@@ -2,6 +2,7 @@
 
 use core::time::Duration;
 
+use holdfast_failover::delivery::ProviderFailure;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
@@ -41,6 +42,7 @@ pub(crate) enum TimerKind {
     Window,
     ExternalAlert,
     FailingReceiver,
+    FailingProvider,
     Incident,
     FollowUp,
     Drill,
@@ -74,6 +76,7 @@ impl TimerKind {
             Self::Window => "a maintenance window turns",
             Self::ExternalAlert => "nobody repeats an alert",
             Self::FailingReceiver => "a receiver accepts nothing",
+            Self::FailingProvider => "a DNS provider keeps failing",
             Self::Incident => "an incident misses a deadline",
             Self::FollowUp => "a follow-up is overdue",
             Self::Drill => "a drill goes on",
@@ -163,6 +166,7 @@ impl State {
 
     fn monitoring_timer(&self) -> Option<Timer> {
         let (data, index) = (&*self.data, &*self.index);
+        let providers = data.failing_providers.values().map(ProviderFailure::alerts_at);
         earliest(&[
             (TimerKind::ExpiryWarning, self.next_warning()),
             (TimerKind::SilenceWarning, self.next_silence_warning()),
@@ -172,6 +176,7 @@ impl State {
             (TimerKind::Notification, index.groups.dues().next().map(|(at, _)| *at)),
             (TimerKind::ExternalAlert, index.alerts.first_expiring().map(|(at, _)| *at)),
             (TimerKind::FailingReceiver, data.outbox.next_confirmation()),
+            (TimerKind::FailingProvider, providers.filter(|at| *at > data.at).min()),
             (TimerKind::Incident, self.next_missed_deadline()),
             (TimerKind::FollowUp, self.next_overdue()),
             (TimerKind::BackupAlert, data.backups.overdue_at().filter(|at| *at > data.at)),

@@ -427,6 +427,7 @@ impl State {
             Command::RecordConvergence { term, service, convergence } => {
                 self.record_convergence(work, *term, service, convergence)
             }
+            Command::RecordDelivery(report) => self.record_delivery(report),
             Command::SilenceObserver { term, agent, boot } => {
                 self.silence_observer(work, *term, *agent, *boot)
             }

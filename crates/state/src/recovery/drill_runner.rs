@@ -132,6 +132,15 @@ impl State {
         if run.stage != DrillStage::Propagating || !fits {
             return Err(Rejection::Superseded(format!("run {id} takes no such answers of DNS")));
         }
+        if let Some(note) = self.undelivered_in(&run) {
+            return Err(Rejection::Superseded(note));
+        }
+        // At a provider, the TTL starts with the write.
+        let services = run.services.keys().filter_map(|id| self.data.services.get(id));
+        let expiry = services.filter_map(|service| service.provider_cache_expiry()).max();
+        if let Some((expiry, switched_at)) = expiry.zip(run.times.switched_at) {
+            run.ttl = run.ttl.max(expiry.since(switched_at));
+        }
         (run.stage, run.sight) = (DrillStage::Holding, Some(sight.clone()));
         run.times.seen_at = Some(self.data.at);
         self.put_drill_run(run);

@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_failover::decision::{Selection, Step};
+use holdfast_failover::delivery::{Delivery, FailingProviders};
 use holdfast_failover::flapping::Flaps;
 use holdfast_failover::host_names::Hosts;
 use holdfast_failover::observation::Target;
@@ -200,6 +201,8 @@ pub struct Snapshot {
     pub sweeps: Vec<crate::failover::sweeps::Sweep>,
     /// The last evacuation of each region.
     pub evacuations: crate::recovery::evacuation::Evacuations,
+    /// DNS providers that accept no changes.
+    pub failing_providers: Arc<FailingProviders>,
 }
 
 /// An admitted agent, with the progress of its reports.
@@ -386,6 +389,8 @@ pub struct ServiceState {
     pub writer: Option<Arc<holdfast_failover::writer::Writer>>,
     /// Id of the lease of each endpoint that is in the spec, but not in the manifest.
     pub leased: BTreeMap<EndpointName, String>,
+    /// State at each DNS provider that writes the name.
+    pub deliveries: Vec<Delivery>,
 }
 
 /// Replicated data of one endpoint.
@@ -469,6 +474,7 @@ impl Snapshot {
             drift: Arc::default(),
             sweeps: Vec::new(),
             evacuations: BTreeMap::new(),
+            failing_providers: Arc::default(),
             credentials: Arc::default(),
             revisions: SharedMap::new(),
             owners: SharedMap::new(),

@@ -21,7 +21,7 @@ use holdfast_failover::decision::Step;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::registration::EndpointLease;
 use holdfast_failover::status::{CheckStatus, EndpointStatus, ServiceStatus};
-use holdfast_types::id::ServiceId;
+use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::name::DnsName;
 use holdfast_types::shared_map::SharedMap;
@@ -259,6 +259,7 @@ impl Published {
             approvals: data.approvals.clone(),
             drift: data.drift.clone(),
             evacuations: data.evacuations.clone(),
+            failing_providers: data.failing_providers.clone(),
             sealing: data.sealing.clone(),
             inheritance: data.inheritance.clone(),
             zone_keys,
@@ -549,6 +550,14 @@ pub(crate) fn each_once(servers: &[NameServer]) -> Vec<NameServer> {
     once
 }
 
+fn endpoint_leases(data: &Snapshot, state: &ServiceState) -> BTreeMap<EndpointName, EndpointLease> {
+    let leased = state.leased.iter().map(|(name, id)| {
+        let expired = !data.leases.covers(id, &state.spec.id);
+        (name.clone(), EndpointLease { id: id.clone(), expired })
+    });
+    leased.collect()
+}
+
 fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> ServiceStatus {
     let endpoints = state.endpoints.iter().map(|(name, endpoint)| {
         let observers = Observers::of(data, &state.spec, name);
@@ -594,10 +603,6 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
         }
     });
     let endpoints: Vec<EndpointStatus> = endpoints.collect();
-    let leased = state.leased.iter().map(|(name, id)| {
-        let expired = !data.leases.covers(id, &state.spec.id);
-        (name.clone(), EndpointLease { id: id.clone(), expired })
-    });
     ServiceStatus {
         ttl_floor: data.settings.ttl_floor,
         spec: state.spec.clone(),
@@ -617,8 +622,9 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
         guidance: intern(&mut common.guidance, &*state.guidance),
         rerouting: intern(&mut common.rerouting, &*state.rerouting),
         hosts: state.hosts.clone(),
-        leased: leased.collect(),
+        leased: endpoint_leases(data, state),
         allows_cname: state.allows_cname(data),
+        deliveries: state.deliveries.clone(),
     }
 }
 

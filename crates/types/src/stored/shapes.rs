@@ -247,7 +247,7 @@ const SHAPES: &[Shape] = shapes! {
         RegisterLeased @18 RenewLease @18 { lease }
         DecideApproval @18 { id decision comment } ReleaseResource @18 { resource }
         SetSwitches @19 { on off reason } DeclareDnsAddresses @19 { agent addresses }
-        ChangeGuardCall @19 { service endpoint id change } ]
+        ChangeGuardCall @19 { service endpoint id change } RecordDelivery @19 ]
     CommandCheck { command port fail_on_warning }
     Condition [ Name { exists } Set { kind exists } Holds ]
     Content { index at actor request_id service event }
@@ -266,6 +266,11 @@ const SHAPES: &[Shape] = shapes! {
         routes }
     Deed [ OrderTaken { order key } OrderEnded { order why } Refused { command reason message } BackupTaken { what }
         SecretRead { what } Dropped { count } ]
+    Delivery { provider digest decided_index lag accepted_index accepted_epoch accepted_at accepted ttl
+        cached_until obstacle }
+    DeliveryLag { index since overdue problem }
+    DeliveryProblem { cause detail }
+    DeliveryReport { service lag ttl replaced_ttl obstacle }
     Denial [ Compact Nsec3 ]
     Departures { times @2 }
     Dependency { service soft }
@@ -430,6 +435,7 @@ const SHAPES: &[Shape] = shapes! {
     KeepRule { class keep }
     KeyAlgorithm [ EcdsaP256 Ed25519 ]
     KnownCertificate { serial key holder issued_at expires_at root ca ca_expires_at first_used last_used }
+    LagCause [ Pending Unreachable Throttled Rejected Conflict Refused Held ]
     LastFailover { from symptom at seen_at repeats }
     LastMove { cause from by has_ended }
     LastNotice { at firing acknowledged reached }
@@ -520,6 +526,8 @@ const SHAPES: &[Shape] = shapes! {
     PrometheusSource { url total good bad counter scrape tenant token user @12 password @12 ca_pem @12 delay @18 }
     PromqlCheck { servers expr headers tls assertions }
     PropagationDelays { zone parent }
+    ProviderFailure { problem since }
+    ProviderReport { term provider index problem services }
     Provisional { id within }
     ProxyProtocol [ V1 V2 ]
     PrunedClass { class records through }
@@ -612,7 +620,7 @@ const SHAPES: &[Shape] = shapes! {
     ServicePlacement { plan run layout set_at from reached had_all }
     ServiceState { spec revision epoch selection selected_at last_good automatic blocked moves steps decided_at
         endpoints ttl convergence departures @2 recheck @2 unjudged @2 guidance @13
-        rerouting @15 hosts @18 writer @18 leased @18 }
+        rerouting @15 hosts @18 writer @18 leased @18 deliveries @19 }
     Serving { external exclusive pools }
     ServingEndpoint { name address resolved port weight }
     ServingPool { name region endpoints }
@@ -649,7 +657,7 @@ const SHAPES: &[Shape] = shapes! {
         ownership @15
         inheritance @15
         removals @15 writers @18 monitoring_stopped @18 leases @18 approvals @18 drift @18 sweeps @18
-        evacuations @19 }
+        evacuations @19 failing_providers @19 }
     Soa { mailbox refresh retry expire negative_ttl serial @2 }
     Span { from until }
     Splice { at @2 gone @2 come @2 }

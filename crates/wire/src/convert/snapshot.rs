@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use holdfast_failover::decision::{Selection, Step};
+use holdfast_failover::delivery::FailingProviders;
 use holdfast_failover::flapping::Flaps;
 use holdfast_failover::observation::Target;
 use holdfast_failover::placement::Guidance;
@@ -80,6 +81,7 @@ impl Convert for Snapshot {
             term: self.term.map(|(term, leader)| pb::BeginTerm { term, leader: leader.0 }),
             warm_up_until_ms: self.warm_up_until.0,
             monitoring_stopped: self.monitoring_stopped,
+            failing_providers: self.failing_providers.to_proto(),
             leases: self.leases.due.map(|_| self.leases.to_proto()),
             pause: self.pause.as_ref().map(Convert::to_proto),
             audit: Some(self.audit.to_proto()),
@@ -165,6 +167,7 @@ impl Convert for Snapshot {
             term: proto.term.map(|term| (term.term, AgentId(term.leader))),
             warm_up_until: Timestamp(proto.warm_up_until_ms),
             monitoring_stopped: proto.monitoring_stopped,
+            failing_providers: Arc::new(FailingProviders::from_proto(proto.failing_providers)?),
             leases: optional("leases", proto.leases)?.unwrap_or_default(),
             pause: optional("pause", proto.pause)?,
             audit: required("audit", proto.audit)?,
@@ -468,6 +471,7 @@ pub(crate) fn service(state: &ServiceState) -> pb::ServiceState {
         writer: state.writer.as_deref().map(Convert::to_proto),
         hosts: state.hosts.to_proto(),
         leased: leased.collect(),
+        deliveries: list(&state.deliveries),
     }
 }
 
@@ -504,6 +508,7 @@ fn from_service(
         rerouting: optional::<Rerouting>("rerouting", proto.rerouting)?.unwrap_or_default().into(),
         writer: optional("writer", proto.writer)?.map(Arc::new),
         hosts: Convert::from_proto(proto.hosts)?,
+        deliveries: from_list("deliveries", proto.deliveries)?,
         leased: each("leased", proto.leased, |one: pb::LeasedEndpoint| {
             Ok((parse("endpoint", &one.endpoint)?, one.lease))
         })?,

@@ -78,6 +78,11 @@ impl DrillRunner {
 
     /// Queries one round, and has it recorded if all answers are new.
     async fn look_for(&self, view: &View, run: &DrillRun) {
+        let drilled = run.services.keys().filter_map(|id| view.services.get(id));
+        let deliveries: Vec<_> = drilled.flat_map(|status| &status.deliveries).collect();
+        if deliveries.iter().any(|it| !it.is_delivered()) {
+            return;
+        }
         let is_external =
             |id: &ServiceId| view.services.get(id).is_some_and(|it| it.spec.dns.external);
         let answered = run.services.iter().filter(|(id, _)| !is_external(id));
@@ -90,6 +95,10 @@ impl DrillRunner {
         let sight =
             if services.is_empty() { Some(DrillSight::default()) } else { sight_of(&round) };
         let Some(sight) = sight else { return };
+        // A run that measures resolvers adds no TTL, but external names are not queried.
+        if sight.resolvers > 0 && deliveries.iter().any(|it| self.group.time() < it.cached_until) {
+            return;
+        }
         let command = Command::RecordDrillSight { run: run.id, sight };
         if let Err(error) = self.group.propose(None, Actor::system(), command).await {
             tracing::debug!(%error, "the answers of a drill are not recorded, and are queried again");

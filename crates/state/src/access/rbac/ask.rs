@@ -234,6 +234,7 @@ impl Ask {
             | C::ExpireLeases { .. }
             | C::ReportRetention(_)
             | C::RecordConvergence { .. }
+            | C::RecordDelivery(_)
             | C::SilenceObserver { .. }
             | C::AdmitAgent { .. }
             | C::RemoveAgent { .. }

@@ -19,7 +19,7 @@ use crate::view::View;
 
 /// Predicts how long clients would be without the service if its served endpoints died at `now`.
 pub fn predicted_recovery(status: &ServiceStatus, group: GroupTimes, now: Timestamp) -> Reason {
-    let recovery = predict(&status.spec, status.ttl.longest_at(now), group);
+    let recovery = predict(&status.spec, status.longest_ttl(now), group);
     describe(&recovery, group, recovery.remedy())
 }
 
@@ -31,7 +31,7 @@ pub fn predicted_outage_recovery(
     outage: SiteOutage,
     now: Timestamp,
 ) -> Reason {
-    let mut recovery = outage.predict(&status.spec, status.ttl.longest_at(now), group);
+    let mut recovery = outage.predict(&status.spec, status.longest_ttl(now), group);
     let served = status
         .spec
         .pools

@@ -45,6 +45,8 @@ pub enum FailoverObstacle {
     NoQuorum,
     /// The service's zone is moving to another group.
     ZoneMoving,
+    /// This DNS provider would not accept the new records, for this reason.
+    DnsProvider(ResourceName, String),
     /// The mode is `observe`.
     ObserveMode,
     /// A pause covers the service.
@@ -153,7 +155,11 @@ impl<'a> ClusterFacts<'a> {
             served.iter().any(is_stale).then_some(FailoverObstacle::TooFewObservers),
             limit.map(FailoverObstacle::ClusterLimit),
         ];
-        obstacles.into_iter().flatten().collect()
+        let providers = status.deliveries.iter().filter_map(|delivery| {
+            let why = delivery.failover_obstacle(&self.view.failing_providers)?;
+            Some(FailoverObstacle::DnsProvider(delivery.provider.clone(), why.into()))
+        });
+        obstacles.into_iter().flatten().chain(providers).collect()
     }
 
     /// Returns why leaving the active pool needs an operator. A plan's trigger replaces the mode.
@@ -301,6 +307,9 @@ impl fmt::Display for FailoverObstacle {
         match self {
             Self::NoQuorum => f.write_str("this agent has no quorum"),
             Self::ZoneMoving => f.write_str("its zone is moving to another group"),
+            Self::DnsProvider(name, why) => {
+                write!(f, "DNS provider {name} would not follow: {why}")
+            }
             Self::ObserveMode => f.write_str("failover.mode is observe"),
             Self::Paused(window @ IntentOwner::Window(_)) => write!(f, "{window} pauses it"),
             Self::Paused(owner) => write!(f, "{owner} is in force"),

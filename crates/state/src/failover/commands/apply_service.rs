@@ -167,6 +167,7 @@ impl State {
                 hosts: Hosts::default(),
                 writer: None,
                 leased: BTreeMap::new(),
+                deliveries: Vec::new(),
             });
         }
         let mark = (self.data.logic_version >= CHECK_MARK_BY_INDEX).then_some(work.index);
@@ -174,6 +175,9 @@ impl State {
         let flattens = self.data.logic_version >= CNAME_FLATTENING;
         self.change_service(&id, |state, data| {
             state.revision = work.index;
+            if state.spec.dns.name != spec.dns.name {
+                state.deliveries.clear();
+            }
             if is_alike {
                 seal_alike(&mut state.spec, &spec);
             }

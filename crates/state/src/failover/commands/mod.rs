@@ -7,6 +7,7 @@ mod deregister_endpoint;
 mod pause;
 mod record_addresses;
 mod record_convergence;
+mod record_delivery;
 mod record_heartbeats;
 mod record_observations;
 pub(crate) mod register_endpoint;

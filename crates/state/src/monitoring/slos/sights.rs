@@ -4,9 +4,10 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_failover::decision::Basis;
+use holdfast_failover::decision::{Basis, Selection};
 use holdfast_failover::latency::{UNMEASURED, band, micros};
 use holdfast_failover::observation::ObserverState;
+use holdfast_failover::outages::Outage;
 use holdfast_failover::quorum::Verdict;
 use holdfast_ops::resource::Slo;
 use holdfast_ops::slo::{Fitness, Sight, TrailTurn, Trails};
@@ -25,7 +26,8 @@ pub(super) fn of_service<'a>(
     slo: &Slo,
     trails: &Trails,
 ) -> BTreeMap<&'a str, Sight<'a>> {
-    let selection = &service.selection;
+    let outdated = outdated_answer(service);
+    let selection = outdated.as_ref().unwrap_or(&service.selection);
     // Clients get SERVFAIL during a withdrawal.
     let withdrawal = || data.authorizations.get(&service.spec.id)?.withdrawal.as_ref();
     let refused = selection.refused
@@ -63,6 +65,16 @@ pub(super) fn of_service<'a>(
         sights.insert("", Sight { place: "", turn });
     }
     sights
+}
+
+/// Returns the worst earlier answer that a DNS provider still has, if it fails clients.
+fn outdated_answer(service: &ServiceState) -> Option<Selection> {
+    let outages = service.deliveries.iter().map(|it| (service.outage_at(it), it));
+    let (outage, worst) = outages.max_by_key(|(outage, _)| *outage)?;
+    (outage != Outage::None).then(|| Selection {
+        served: worst.outdated(&service.spec, service.epoch),
+        ..Selection::default()
+    })
 }
 
 /// Returns the name under which a pool has its weight.

@@ -52,6 +52,16 @@ impl PlanCheck {
     }
 }
 
+/// Finds the DNS providers that would not accept a move.
+fn judge_providers(check: &mut PlanCheck, data: &Snapshot, moves: &[Move<'_>]) {
+    for delivery in moves.iter().flat_map(|one| &one.service.deliveries) {
+        if let Some(why) = delivery.failover_obstacle(&data.failing_providers) {
+            let problem = format!("DNS provider {} would not follow: {why}", delivery.provider);
+            check.find(PlanConcern::Rule, problem, "holdfast dns providers".into());
+        }
+    }
+}
+
 impl State {
     /// Returns the moves of a plan; that of a region leaves out the services without another place.
     pub(super) fn moves_of(&self, plan: &RecoveryPlan) -> Vec<Move<'_>> {
@@ -106,6 +116,7 @@ impl State {
             }
         }
         judge_answers(&mut check, answers);
+        judge_providers(&mut check, data, moves);
         judge_agents(&mut check, data, plan, &edit);
         if check.urgent {
             judge_times(&mut check, data, name, plan, moves);

@@ -20,9 +20,9 @@ use holdfast_types::spec::Service;
 use holdfast_types::time::spelled;
 
 use super::judge::Move;
-use crate::Snapshot;
 use crate::recovery::readiness::{PlanCheck, PlanConcern};
 use crate::recovery::run::{PlanRun, RunState, StepState, waves};
+use crate::{ServiceState, Snapshot};
 
 /// Adds the prediction to a check, and finds what takes too long.
 pub(super) fn judge_times(
@@ -33,7 +33,7 @@ pub(super) fn judge_times(
     moves: &[Move<'_>],
 ) {
     let services: Vec<&Service> = moves.iter().map(|one| &*one.service.spec).collect();
-    let slowest = services.iter().map(|service| (tail(data, service), &service.id)).max();
+    let slowest = moves.iter().map(|one| (tail(data, one.service), &one.service.spec.id)).max();
     let Some((tail, id)) = slowest else { return };
     let detection =
         |service: &&Service| predict(service, Duration::ZERO, GroupTimes::default()).terms[0].worst;
@@ -71,9 +71,11 @@ pub(super) fn judge_times(
             let Service { id, dns, .. } = &*one.service.spec;
             let lowers =
                 |earlier: &PlanStep| earlier.r#type == StepType::LowerTtl && one.takes(earlier);
-            let ttl = match !dns.external && plan.steps[..place].iter().any(lowers) {
+            let is_lowered =
+                !one.service.has_no_managed_records() && plan.steps[..place].iter().any(lowers);
+            let ttl = match is_lowered {
                 true => short_ttl(dns, data.settings.ttl_floor),
-                false => calm_ttl(dns, data.settings.ttl_floor),
+                false => self::tail(data, one.service),
             };
             if ttl >= step.timeout() {
                 let (step, ttl) = (step.name(), spelled(ttl));
@@ -85,10 +87,10 @@ pub(super) fn judge_times(
 }
 
 /// Returns the longest time from a switch until no client uses the old place.
-fn tail(data: &Snapshot, service: &Service) -> Duration {
-    match &service.failover.exclusive {
+fn tail(data: &Snapshot, service: &ServiceState) -> Duration {
+    match &service.spec.failover.exclusive {
         Some(exclusive) => over_after(exclusive.lease),
-        None => calm_ttl(&service.dns, data.settings.ttl_floor),
+        None => calm_ttl(&service.spec.dns, data.settings.ttl_floor).max(service.provider_ttl()),
     }
 }
 

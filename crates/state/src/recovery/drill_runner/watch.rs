@@ -15,6 +15,7 @@ use holdfast_types::spec::Settings;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
+use crate::failover::deliveries::lag_note;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
 use crate::recovery::drill::{DrillOutcome, DrillRun, DrillStage, DrilledService};
@@ -255,6 +256,14 @@ impl State {
         run.stage == DrillStage::Holding && !self.plan_runs(run).any(PlanRun::is_open)
     }
 
+    /// Describes the first service of a drill whose answer a DNS provider lacks.
+    pub(super) fn undelivered_in(&self, run: &DrillRun) -> Option<String> {
+        run.services.keys().find_map(|id| {
+            let delivery = self.data.services.get(id)?.undelivered()?;
+            Some(format!("{id}: {}", lag_note(delivery, &self.data.failing_providers)))
+        })
+    }
+
     /// Returns the end of a drill that has no time left for its recovery.
     fn late_end(&self, run: &DrillRun) -> Option<Ending> {
         if self.data.at < run.deadline() || self.is_complete(run) {
@@ -266,7 +275,9 @@ impl State {
                 format!("run {} of plan {} was {}", plan.id, plan.plan, plan.state.label())
             }
             (None, _) if self.awaits_detection() => self.why_undetected(run),
-            (None, DrillStage::Propagating) => "DNS did not give the new answers".into(),
+            (None, DrillStage::Propagating) => self
+                .undelivered_in(run)
+                .unwrap_or_else(|| "DNS did not give the new answers".into()),
             (None, _) if run.agent.is_some() && run.times.detected_at.is_none() => {
                 "the group had not noticed that the agent is gone".into()
             }

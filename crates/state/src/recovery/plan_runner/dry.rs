@@ -152,6 +152,7 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
     let (to, hold) = (&target.to, Period(step.hold()));
     let asking = hook_of(step, target.ungraceful).map(|hook| format!(", using hook {hook}"));
     let asking = asking.unwrap_or_default();
+    let ttl = Period(service.ttl.served.max(service.provider_ttl()));
     let listed = |texts: Vec<String>| texts.join(", ");
     match step.r#type {
         _ if target.ungraceful && step.ungraceful == Ungraceful::Skip => would_for_all(step, true),
@@ -181,15 +182,18 @@ fn would(step: &PlanStep, service: &ServiceState, target: &RunTarget) -> String 
         StepType::LowerTtl | StepType::WaitTtl if service.spec.is_exclusive() => {
             "continue, because its answer is not cached".into()
         }
-        StepType::WaitTtl => format!("wait for the TTL of {}", Period(service.ttl.served)),
-        StepType::LowerTtl | StepType::Verify if service.spec.dns.external => {
+        StepType::WaitTtl => format!("wait for the TTL of {ttl}"),
+        StepType::LowerTtl | StepType::Verify if service.has_no_managed_records() => {
             "continue, because Holdfast's DNS does not answer an external service".into()
         }
         StepType::LowerTtl if target.ungraceful => {
             "lower the TTL without waiting, because the source is unreachable".into()
         }
         StepType::LowerTtl => {
-            format!("lower the TTL, and wait for the old one of {}", Period(service.ttl.served))
+            format!("lower the TTL, and wait for the old one of {ttl}")
+        }
+        StepType::Verify if service.spec.dns.external => {
+            "wait until its DNS providers have accepted the answer".into()
         }
         StepType::Verify => {
             format!("query name servers and resolvers for {}", service.spec.dns.name)

@@ -15,7 +15,7 @@ impl State {
     /// Lowers the TTL of the task's service, and waits until answers with a longer one have expired.
     pub(super) fn lower_ttl(&mut self, turn: &mut TaskContext<'_>) -> Progress {
         let Some(service) = self.service_of(turn) else { return Progress::Done };
-        if service.spec.is_exclusive() || service.spec.dns.external {
+        if service.spec.is_exclusive() || service.has_no_managed_records() {
             return Progress::Done;
         }
         let is_low =
@@ -29,6 +29,9 @@ impl State {
         }
         if !is_low {
             return Progress::Open;
+        }
+        if let Some(progress) = self.await_delivery(turn) {
+            return progress;
         }
         let at = self.data.at;
         turn.task.until.take_if(|until| *until < expires_at);

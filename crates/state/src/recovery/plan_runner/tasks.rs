@@ -10,6 +10,7 @@ use holdfast_ops::resource::{
 use holdfast_types::id::{RegionName, ResourceName, ServiceId};
 use holdfast_types::time::{Timestamp, for_certain};
 
+use crate::failover::deliveries::lag_note;
 use crate::failover::writers::{is_demotion, is_promotion};
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::{CallOwner, CallResult, CallSide, NewCall};
@@ -156,11 +157,8 @@ impl State {
             StepType::Release => self.release_placement(work, turn),
             StepType::Wait => done_if(*turn.task.until.get_or_insert(at + turn.step.hold()) <= at),
             StepType::LowerTtl => self.lower_ttl(turn),
-            StepType::WaitTtl => {
-                let until = self.service_of(turn).map_or(at, cached_until);
-                done_if(*turn.task.until.get_or_insert(until) <= at)
-            }
-            StepType::Verify => done_if(turn.task.stage > 0),
+            StepType::WaitTtl => self.wait_ttl(turn),
+            StepType::Verify => self.await_delivery(turn).unwrap_or(done_if(turn.task.stage > 0)),
             StepType::Notify => Progress::Done,
             StepType::Approval => self.await_approval(turn),
             StepType::Plan => self.run_child(work, turn),
@@ -169,6 +167,28 @@ impl State {
 
     pub(super) fn service_of(&self, turn: &TaskContext<'_>) -> Option<&ServiceState> {
         self.data.services.get(turn.task.service.as_ref()?).map(|service| &**service)
+    }
+
+    /// Returns the progress of a task while a DNS provider lacks the answer of its service.
+    pub(super) fn await_delivery(&self, turn: &TaskContext<'_>) -> Option<Progress> {
+        let delivery = self.service_of(turn)?.undelivered()?;
+        Some(match delivery.is_overdue() {
+            true => Progress::Held(lag_note(delivery, &self.data.failing_providers)),
+            false => Progress::Open,
+        })
+    }
+
+    fn wait_ttl(&self, turn: &mut TaskContext<'_>) -> Progress {
+        if let Some(progress) = self.await_delivery(turn) {
+            return progress;
+        }
+        let at = self.data.at;
+        let service = self.service_of(turn);
+        let at_providers =
+            service.and_then(ServiceState::provider_cache_expiry).unwrap_or_default();
+        turn.task.until.take_if(|until| *until < at_providers);
+        let until = service.map_or(at, cached_until).max(at_providers);
+        done_if(*turn.task.until.get_or_insert(until) <= at)
     }
 
     /// Waits for a person. A triggered run ends if the old place works again before that.

@@ -1,6 +1,7 @@
 //! Runs of plans, in a group that is restored from its snapshot after every entry.
 
 mod boundaries;
+mod deliveries;
 mod diagnoses;
 mod failover_events;
 mod freezes;

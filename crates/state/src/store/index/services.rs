@@ -5,6 +5,7 @@ use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use holdfast_failover::delivery::Delivery;
 use holdfast_ops::resource::ServiceUsage;
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::Service;
@@ -31,12 +32,13 @@ impl IndexedService {
     }
 }
 
-/// Returns the time at which a service has something due: a brake or a fault ends, or its TTL
-/// changes.
+/// Returns the time at which a service has something due: a brake or a fault ends, its TTL
+/// changes, or a delivery becomes overdue.
 fn due(service: &ServiceState) -> Option<Timestamp> {
     let held = service.blocked.as_ref().and_then(|blocked| blocked.until);
     let lease = service.guidance.fault.as_ref().map(|fault| fault.until);
-    held.into_iter().chain(lease).chain(service.recheck).chain(service.ttl.next).min()
+    let overdue = service.deliveries.iter().filter_map(Delivery::due);
+    overdue.chain(held).chain(lease).chain(service.recheck).chain(service.ttl.next).min()
 }
 
 /// Returns the names that a service answers for: its own, its read name, and one per endpoint.

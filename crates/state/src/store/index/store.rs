@@ -114,6 +114,7 @@ split_snapshot! {
     drift: Arc<crate::resources::drift::Drifts>,
     sweeps: Vec<crate::failover::sweeps::Sweep>,
     evacuations: crate::recovery::evacuation::Evacuations,
+    failing_providers: Arc<holdfast_failover::delivery::FailingProviders>,
     owners: SharedMap<String, String>,
     pending: Arc<BTreeMap<RequestId, Pending>>,
     deleted_serials: BTreeMap<DnsName, u32>,

@@ -2,6 +2,7 @@
 
 mod check;
 mod convergence;
+mod delivery;
 mod hosts;
 mod observation;
 mod offline;

@@ -257,5 +257,6 @@ pub fn service_status(status: &ServiceStatus) -> pb::ServiceStatus {
         blocked: status.blocked.as_deref().map(Convert::to_proto),
         ttl: Some(status.ttl.to_proto()),
         hosts: status.hosts.to_proto(),
+        deliveries: status.deliveries.iter().map(super::delivery::delivery_status).collect(),
     }
 }

@@ -1,5 +1,7 @@
 //! What is proposed, and what comes of it: reports, orders, members, entries, outcomes.
 
+use holdfast_failover::delivery::{DeliveryProblem, DeliveryReport, LagCause, ProviderReport};
+
 use super::*;
 
 pub(in crate::tests) fn kind() -> impl Strategy<Value = Kind> {
@@ -361,6 +363,7 @@ pub(in crate::tests) fn outbox_change() -> impl Strategy<Value = OutboxChange> {
 pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
     prop_oneof![
         report().boxed().prop_map(Command::RecordObservations),
+        delivery_report().boxed(),
         (any::<u64>(), vec((target(), any::<bool>()), 0..3))
             .prop_map(|(term, beats)| Command::RecordHeartbeats { term, beats }),
         (any::<u64>(), service_id(), convergence().boxed()).prop_map(
@@ -523,4 +526,18 @@ fn lease_end() -> impl Strategy<Value = Command> {
             Command::ReleaseAuthorization { service, endpoint, epoch }
         }),
     ]
+}
+
+fn delivery_report() -> impl Strategy<Value = Command> {
+    (any::<[u64; 2]>(), any::<[u32; 2]>(), service_id(), of(text())).prop_map(
+        |([term, index], ttls, service, obstacle)| {
+            let [ttl, replaced_ttl] = ttls.map(|ttl| Duration::from_secs(ttl.into()));
+            let problem = obstacle.as_ref().map(|it| DeliveryProblem::new(LagCause::Held, it));
+            let lag = problem.clone();
+            let services = vec![DeliveryReport { service, lag, ttl, replaced_ttl, obstacle }];
+            let provider = "main".parse().expect("a name");
+            let report = ProviderReport { term, provider, index, problem, services };
+            Command::RecordDelivery(Box::new(report))
+        },
+    )
 }

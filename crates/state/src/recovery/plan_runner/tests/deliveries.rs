@@ -1,0 +1,248 @@
+//! An external service whose DNS provider lags: summaries, alerts, SLOs, plans and drills.
+
+use holdfast_failover::delivery::{DeliveryProblem, DeliveryReport, LagCause, ProviderReport};
+use holdfast_failover::outages::Outage;
+
+use super::*;
+use crate::analysis::advice::advice;
+use crate::analysis::summary::Summarizer;
+use crate::recovery::drill::{DrillChange, DrillOutcome, DrillSight};
+
+fn external(name: &str) -> Service {
+    let mut service = declared(name);
+    service.dns.name = named(&format!("{name}.example.org"));
+    service.dns.external = true;
+    service.dns.ttl = 10 * SECOND;
+    service
+}
+
+fn accepted(service: &str, ttl: Duration) -> DeliveryReport {
+    let service = named(service);
+    DeliveryReport { service, lag: None, ttl, replaced_ttl: Duration::ZERO, obstacle: None }
+}
+
+impl Site {
+    /// Creates services whose answers the provider `corp` has accepted with a TTL of a minute.
+    fn delivered(names: &[&str]) -> Self {
+        let mut site = Self::with(names.iter().copied().map(external).collect());
+        site.provider("corp", false);
+        site.deliver(None, names.iter().map(|name| accepted(name, MINUTE)).collect());
+        site.pass(5 * MINUTE);
+        site
+    }
+
+    fn provider(&mut self, name: &str, dry_run: bool) {
+        let spec = json!({
+            "type": "cloudflare", "zone": "example.org", "zone_id": "0a", "secret": "token",
+            "dry_run": dry_run,
+        });
+        self.declare(ResourceKind::DnsProvider, name, spec).expect("possible");
+    }
+
+    fn deliver_at(&mut self, index: u64, cause: Option<LagCause>, services: Vec<DeliveryReport>) {
+        let problem = cause.map(|cause| DeliveryProblem::new(cause, "REFUSED"));
+        let report = ProviderReport { term: 9, provider: named("corp"), index, problem, services };
+        self.must(Command::RecordDelivery(report.into()));
+    }
+
+    fn deliver(&mut self, cause: Option<LagCause>, services: Vec<DeliveryReport>) {
+        self.deliver_at(self.state.index(), cause, services);
+    }
+
+    fn accept(&mut self) {
+        self.deliver(None, [accepted("db", MINUTE)].into());
+    }
+
+    fn lagging_provider(&self) -> Option<&str> {
+        self.service("db").undelivered().map(|it| it.provider.as_str())
+    }
+
+    fn alert_text(&mut self, key: &str) -> String {
+        assert_eq!(self.alerts_of(key), [key]);
+        advice(&self.state.view(), &named(key)).summary
+    }
+
+    fn provider_outage_and_readiness(&mut self) -> (Outage, String) {
+        let view = self.state.view();
+        let status = view.services.get(&named::<ServiceId>("db")).expect("declared");
+        let summary = Summarizer::new(&view, self.now, true).summarize(status);
+        (summary.deliveries[0].outage(), summary.failover.describe())
+    }
+
+    fn drill_the_switch(&mut self) -> Command {
+        self.plan("away", json!({ "services": ["db"], "steps": [{ "type": "switch" }] }));
+        let drill = json!({ "plan": "away", "duration": "2m" });
+        self.declare(ResourceKind::Drill, "move", drill).expect("possible");
+        let start = DrillChange::Start { drill: named("move"), reason: String::new() };
+        self.apply(person("ann"), Command::ChangeDrill(start)).expect("possible");
+        self.pass(10 * SECOND);
+        let run = self.state.data.drills.running().expect("it runs").id;
+        Command::RecordDrillSight { run, sight: DrillSight::default() }
+    }
+}
+
+#[test]
+fn an_unconfirmed_failover_is_an_outage_at_once_and_alerts_across_leaders() {
+    let mut site = Site::delivered(&["db"]);
+    let before = site.state.index();
+    site.see("db", &["eu"], ObserverState::Down);
+    site.deliver_at(before, None, [accepted("db", MINUTE)].into());
+    assert_eq!(site.serves("db"), "us");
+    assert_eq!(site.provider_outage_and_readiness().0, Outage::Major);
+    site.pass(29 * SECOND);
+    assert!(site.alerts_of("ServiceDown").is_empty() && site.alerts_of("Dns").is_empty());
+    site.must(Command::BeginTerm { term: 2, leader: AgentId(1) });
+    site.pass(2 * SECOND);
+    for key in ["ServiceDown/db", "FailedOver/db:eu", "DnsProviderLags/db:corp"] {
+        let text = site.alert_text(key);
+        assert!(text.contains("provider corp still has the old answer of pool eu"), "{text}");
+    }
+    site.accept();
+    assert!(site.alerts_of("ServiceDown").is_empty() && site.alerts_of("Dns").is_empty());
+    assert!(site.alert_text("FailedOver/db:eu").contains("clients go to pool us"));
+    let delivery = &site.service("db").deliveries[0];
+    assert!(!delivery.is_changed_by(site.state.index(), &accepted("db", MINUTE)));
+}
+
+#[test]
+fn a_standing_conflict_hides_no_later_failure_and_the_provider_explains_its_services() {
+    let mut site = Site::delivered(&["db", "web"]);
+    let lag = Some(DeliveryProblem::new(LagCause::Conflict, "foreign records"));
+    site.deliver(None, [DeliveryReport { lag, ..accepted("web", MINUTE) }].into());
+    site.pass(MINUTE);
+    assert!(site.alert_text("DnsProviderLags/web:corp").ends_with("foreign records"));
+    site.see("db", &["eu"], ObserverState::Down);
+    site.pass(31 * SECOND);
+    site.deliver(Some(LagCause::Rejected), Vec::new());
+    site.pass(20 * SECOND);
+    assert!(site.alert_text("DnsProviderLags/corp").ends_with("of db and 1 more: REFUSED"));
+    let alert = site.state.data.alerts.get(&named("DnsProviderLags/db:corp")).expect("it fires");
+    let labels = ["service", "provider", "cause"].map(|name| alert.labels.get(name));
+    assert_eq!(labels, ["db", "corp", "rejected"]);
+    assert_eq!(alert.causes[0].as_str(), "DnsProviderLags/corp");
+    let key = named("dnsprovider/corp");
+    site.must(Command::DeleteResource { key, if_revision: None });
+    assert!(site.alerts_of("Dns").is_empty() && site.service("db").deliveries.is_empty());
+}
+
+#[test]
+fn a_provider_that_trails_constant_changes_is_not_overdue() {
+    let mut site = Site::delivered(&["db"]);
+    for seconds in 11..20 {
+        let written = site.state.index();
+        let mut service = external("db");
+        service.dns.ttl = seconds * SECOND;
+        site.must(Command::ApplyService { service, if_revision: None });
+        site.deliver_at(written, None, [accepted("db", MINUTE)].into());
+        site.pass(10 * SECOND);
+        assert_eq!(site.lagging_provider(), Some("corp"));
+        assert!(site.alerts_of("Dns").is_empty());
+    }
+}
+
+#[test]
+fn every_live_provider_counts_and_a_new_name_starts_over() {
+    let mut site = Site::delivered(&["db"]);
+    site.provider("next", true);
+    assert_eq!(site.lagging_provider(), None);
+    site.provider("next", false);
+    assert_eq!(site.lagging_provider(), Some("next"));
+    site.provider("next", true);
+    for (name, lagging) in [("other.example.org", Some("corp")), ("db.example.net", None)] {
+        let mut service = external("db");
+        service.dns.name = named(name);
+        site.must(Command::ApplyService { service, if_revision: None });
+        assert_eq!(site.lagging_provider(), lagging);
+        assert!(site.service("db").deliveries.iter().all(|it| it.accepted.is_empty()));
+    }
+}
+
+#[test]
+fn a_failover_that_could_not_be_written_is_not_ready() {
+    let mut site = Site::delivered(&["db"]);
+    let obstacle = Some("CNAME is denied".into());
+    site.deliver(None, [DeliveryReport { obstacle, ..accepted("db", MINUTE) }].into());
+    let expected = "not ready: DNS provider corp would not follow: CNAME is denied";
+    assert_eq!(site.provider_outage_and_readiness(), (Outage::None, expected.into()));
+    site.accept();
+    assert_eq!(site.provider_outage_and_readiness().1, "ready (standby: us)");
+}
+
+#[test]
+fn an_slo_counts_the_dead_endpoint_until_the_provider_follows() {
+    let mut site = Site::delivered(&["db"]);
+    let slo = json!({ "service": "db", "target": 99.9 });
+    site.declare(ResourceKind::Slo, "up", slo).expect("possible");
+    let is_served = |site: &Site| {
+        let objective = site.state.data.objectives.values().next().expect("declared");
+        objective.trails.endpoints["eu"].turns.last().is_some_and(|turn| turn.weight.is_some())
+    };
+    site.pass(MINUTE);
+    site.see("db", &["eu"], ObserverState::Down);
+    assert!(is_served(&site));
+    site.accept();
+    assert!(!is_served(&site));
+}
+
+#[test]
+fn verify_waits_for_the_provider_and_names_the_cause() {
+    let mut site = Site::delivered(&["db"]);
+    site.go(json!([{ "type": "switch" }, { "type": "verify" }]));
+    let seen = [(named("db"), site.service("db").epoch)].into();
+    site.must(Command::RecordSeen { run: RunId(1), seen });
+    site.deliver(Some(LagCause::Rejected), Vec::new());
+    site.is(RunState::Running, "");
+    site.pass(MINUTE);
+    site.is(RunState::Blocked, "DNS provider corp has not accepted the answer: REFUSED");
+    site.accept();
+    site.is(RunState::Succeeded, "");
+}
+
+#[test]
+fn waits_count_the_replaced_ttl_of_the_provider_from_its_write() {
+    for steps in [["switch", "wait_ttl"], ["lower_ttl", "switch"]] {
+        let mut site = Site::delivered(&["db"]);
+        site.go(steps.iter().map(|kind| json!({ "type": kind })).collect());
+        site.pass(5 * MINUTE);
+        site.is(RunState::Blocked, "corp");
+        site.deliver(None, [accepted("db", 30 * SECOND)].into());
+        site.pass(59 * SECOND);
+        site.is(RunState::Running, "");
+        site.pass(20 * SECOND);
+        site.is(RunState::Succeeded, "");
+    }
+}
+
+#[test]
+fn a_drill_fails_if_the_provider_never_follows() {
+    let mut site = Site::delivered(&["db"]);
+    let sight = site.drill_the_switch();
+    assert!(site.apply(Actor::system(), sight).is_err());
+    site.pass(3 * MINUTE);
+    let run = site.state.data.drills.runs.values().next().expect("it is kept");
+    assert_eq!(run.outcome, DrillOutcome::Failed);
+    assert!(run.note.contains("db: DNS provider corp has not accepted"), "{}", run.note);
+}
+
+#[test]
+fn a_drill_adds_the_ttl_of_the_provider_to_its_lag() {
+    let mut site = Site::delivered(&["db"]);
+    let sight = site.drill_the_switch();
+    site.accept();
+    site.must(sight);
+    let run = site.state.data.drills.runs.values().next().expect("it is kept");
+    assert!(run.recovery() >= Some(10 * SECOND) && run.cached() >= MINUTE, "{run:?}");
+}
+
+#[test]
+fn a_written_failover_is_no_outage_although_a_later_change_lags() {
+    let mut site = Site::delivered(&["db"]);
+    site.see("db", &["eu"], ObserverState::Down);
+    let written = site.state.index();
+    let mut service = external("db");
+    service.dns.ttl = MINUTE;
+    site.must(Command::ApplyService { service, if_revision: None });
+    site.deliver_at(written, None, [accepted("db", MINUTE)].into());
+    assert_eq!(site.lagging_provider(), Some("corp"));
+    assert_eq!(site.provider_outage_and_readiness().0, Outage::None);
+}
