@@ -139,6 +139,8 @@ words! {
     effect: OverrideEffect, "OVERRIDE_EFFECT_";
     /// What prevents an automatic failover.
     failover_obstacle: FailoverObstacle, "FAILOVER_OBSTACLE_";
+    /// Why a DNS provider lacks an answer.
+    lag_cause: LagCause, "LAG_CAUSE_";
     /// How far a drill has come.
     drill_stage: DrillStage, "DRILL_STAGE_";
     /// The result of a drill.

@@ -27,11 +27,15 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         // Whatever else is up: clients are sent to nothing that lives, as an override may want it.
         _ if line.served > 0 && counted.served_down + line.served_standbys >= line.served => "down",
         _ if line.failing_family() == pb::AddressFamily::Ipv4 => "down",
+        _ if summary::undelivered(line).any(|it| it.served > 0 && it.served_down == it.served) => {
+            "down"
+        }
         // A brake, such as observe mode, keeps the answer of an outage after something is up again.
         pb::Basis::AllDown if counted.up == 0 => "down",
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
         _ if line.several_primaries || !strain(line).is_empty() => "degraded",
         _ if counted.down > 0 || line.stale || line.partial => "degraded",
+        _ if summary::undelivered(line).any(|it| it.behind) => "degraded",
         _ if !line.unresolved.is_empty() => "degraded",
         _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
         _ if line.writer.as_ref().is_some_and(|it| !it.failing_guards.is_empty()) => "degraded",
@@ -155,4 +159,30 @@ pub fn address(endpoint: &pb::Endpoint) -> String {
 pub fn kind(check: &pb::Check) -> &'static str {
     let kind = check.kind.clone().and_then(|kind| CheckKind::from_proto(kind).ok());
     kind.map_or("-", |kind| kind.label())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lagging_provider_decides_the_state_and_is_named() {
+        for (served_down, expected) in [(0, "degraded"), (1, "degraded"), (2, "down")] {
+            let delivery = pb::DeliverySummary {
+                provider: "corp".into(),
+                behind: true,
+                cause: pb::LagCause::Rejected.into(),
+                pools: vec!["eu".into()],
+                served: 2,
+                served_down,
+                ..Default::default()
+            };
+            let summary =
+                Some(pb::ServiceSummary { deliveries: vec![delivery], ..Default::default() });
+            let line =
+                pb::ServiceLine { basis: pb::Basis::Healthy.into(), summary, ..Default::default() };
+            assert_eq!(state(&line), expected);
+            assert_eq!(notes(&line, 0), "provider corp still answers eu (rejected)");
+        }
+    }
 }

@@ -19,11 +19,28 @@ pub fn notes(line: &pb::ServiceLine) -> Vec<String> {
         }
     }
     let away_from = summary.away_from.as_ref().filter(|_| overrides.is_empty());
-    let mut notes = Vec::from_iter(away_from.map(|pool| format!("failed over from {pool}")));
+    let mut notes: Vec<String> = undelivered(line).map(delivery_note).collect();
+    notes.extend(away_from.map(|pool| format!("failed over from {pool}")));
     notes.extend((!overrides.is_empty()).then(|| humanize::first(&overrides, MAX_OVERRIDES)));
     let mut obstacles = summary.failover.iter().flat_map(pb::FailoverReadiness::obstacles);
     notes.extend(obstacles.find_map(obstacle_note));
     notes
+}
+
+/// Returns the DNS providers that lack the current answer of a service.
+pub fn undelivered(line: &pb::ServiceLine) -> impl Iterator<Item = &pb::DeliverySummary> {
+    line.summary.iter().flat_map(|summary| &summary.deliveries).filter(|it| !it.delivered)
+}
+
+/// Describes an undelivered answer in a few words.
+pub fn delivery_note(delivery: &pb::DeliverySummary) -> String {
+    let provider = &delivery.provider;
+    let cause = humanize::lag_cause(delivery.cause);
+    if delivery.pools.is_empty() {
+        return format!("provider {provider} is behind ({cause})");
+    }
+    let pools = humanize::first(&delivery.pools, MAX_NAMES);
+    format!("provider {provider} still answers {pools} ({cause})")
 }
 
 fn override_note(summary: &pb::OverrideSummary) -> Option<String> {
@@ -82,14 +99,15 @@ fn notes_of_older_agent(line: &pb::ServiceLine) -> Vec<String> {
     notes
 }
 
-/// Returns a full summary as sentences: the last move, each override, and the failover readiness.
+/// Returns a full summary as sentences: the last move, providers, overrides and failover readiness.
 pub fn sentences(summary: &pb::ServiceSummary, now: u64) -> Vec<String> {
     let last_move = summary.last_move.iter().map(|last| {
         format!("traffic moved {} ago, because {}", humanize::since(now, last.at_ms), last.text)
     });
     let overrides = summary.overrides.iter().map(|it| it.text.clone());
     let failover = summary.failover.iter().map(|it| format!("automatic failover is {}", it.text));
-    last_move.chain(overrides).chain(failover).collect()
+    let deliveries = summary.deliveries.iter().map(|it| it.text.clone());
+    last_move.chain(deliveries).chain(overrides).chain(failover).collect()
 }
 
 /// Returns the last move of a service if an override caused it, and this record is about it.

@@ -18,7 +18,8 @@ use holdfast_consensus::Group;
 use holdfast_ops::alert::{AgentCondition, AgentConditions, AgentTrouble, AlertKey, Severity};
 use holdfast_state::{Actor, ActorKind, Command, Rejection};
 use holdfast_types::logic_version::{
-    ATTESTATIONS, CROSS_GROUP_STATE, MANAGED_CREDENTIALS, QUORUM_ALERTS, SEALING_KEY_ROTATION,
+    ATTESTATIONS, CROSS_GROUP_STATE, MANAGED_CREDENTIALS, PROVIDER_DELIVERY, QUORUM_ALERTS,
+    SEALING_KEY_ROTATION,
 };
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, AgentName, Timestamp};
@@ -133,7 +134,7 @@ fn look(facts: &AgentFacts, now: Timestamp) -> Health {
         region_lost: group.logic_version() >= CROSS_GROUP_STATE
             && !group.id().is_regional()
             && facts.region().lacks_quorum(),
-        provider_lags: facts.providers().is_lagging(),
+        provider_lags: group.logic_version() < PROVIDER_DELIVERY && facts.providers().is_lagging(),
     }
 }
 

@@ -9,6 +9,7 @@ use holdfast_failover::outages::Outage;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_state::View;
+use holdfast_state::analysis::summary::DeliverySummary;
 use metrics_exporter_prometheus::formatting::sanitize_label_value;
 
 use super::exposition::count_dropped;
@@ -18,13 +19,15 @@ use crate::config::SeriesLimits;
 type Fill = fn(&mut Series<'_>, &ServiceStatus, &View);
 
 /// Name, help text and series of each gauge.
-const OF_SERVICES: [(&str, &str, Fill); 6] = [
+const OF_SERVICES: [(&str, &str, Fill); 8] = [
     ("holdfast_service_info", "1, with the team that owns a service", info),
     ("holdfast_service_state", "1 for the state of the answer", state),
     ("holdfast_service_endpoints", "Endpoints of a service, by health status", verdicts),
     ("holdfast_service_served_endpoints", "Endpoints of a pool that the answer has", pools),
     ("holdfast_service_move_blocked", "1 while a guardrail blocks a failover", blocked),
     ("holdfast_service_changed_timestamp_seconds", "Last change of the answer", changed),
+    ("holdfast_service_delivered", "1 if a DNS provider has the current answer", delivered),
+    ("holdfast_service_provider_ttl_seconds", "TTL at a DNS provider", provider_ttl),
 ];
 /// The gauge that `metrics.endpoints` asks for.
 const OF_ENDPOINTS: (&str, &str, Fill) =
@@ -73,7 +76,21 @@ pub(super) fn page_of(view: &View, limits: &SeriesLimits) -> String {
         page.push('\n');
     }
     let pauses = view.pauses.len() + usize::from(view.pause.is_some());
+    let undelivered = view
+        .services
+        .values()
+        .filter(|status| status.deliveries.iter().any(|it| !it.is_delivered()));
     for (name, help, value) in [
+        (
+            "holdfast_dns_providers_failing",
+            "DNS providers that accept no changes",
+            view.failing_providers.len(),
+        ),
+        (
+            "holdfast_services_undelivered",
+            "Services whose answer a DNS provider lacks",
+            undelivered.count(),
+        ),
         ("holdfast_overrides", "Overrides in force", view.overrides.len()),
         ("holdfast_pauses", "Pauses in force: of the group, of regions and of services", pauses),
         (
@@ -97,9 +114,11 @@ fn info(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     series.add(format_args!(",team=\"{team}\""), 1);
 }
 
-/// What clients get, as status pages judge it.
+/// What clients get, as status pages judge it, except that a lagging provider counts at once.
 fn state(series: &mut Series<'_>, status: &ServiceStatus, view: &View) {
-    let present = match view.outages.get(&status.spec.id).map(|outages| outages.present) {
+    let recorded = view.outages.get(&status.spec.id).map(|outages| outages.present);
+    let at_providers = DeliverySummary::all(view, status).iter().map(DeliverySummary::outage).max();
+    let present = match recorded.max(at_providers) {
         Some(Outage::Major) => "down",
         Some(Outage::Partial) => "degraded",
         Some(Outage::None) if status.selection.basis != Basis::Unjudged => "up",
@@ -132,6 +151,18 @@ fn changed(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     series.add(format_args!(""), status.selected_at.0 as f64 / 1000.0);
 }
 
+fn delivered(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    for it in &status.deliveries {
+        series.add(format_args!(",provider=\"{}\"", it.provider), u8::from(it.is_delivered()));
+    }
+}
+
+fn provider_ttl(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+    for it in status.deliveries.iter().filter(|it| !it.accepted.is_empty()) {
+        series.add(format_args!(",provider=\"{}\"", it.provider), it.ttl.as_secs());
+    }
+}
+
 fn endpoints(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     for one in &status.endpoints {
         let up = match one.verdict {
@@ -148,8 +179,10 @@ pub(super) mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use holdfast_failover::delivery::Delivery;
     use holdfast_failover::outages::Outages;
     use holdfast_types::Timestamp;
+    use holdfast_types::hash::Hash;
 
     use super::*;
     use crate::testing::{pool, service, view_of};
@@ -162,6 +195,11 @@ pub(super) mod tests {
         let (id, mut view) = (shop.id.clone(), view_of([shop]));
         let status = Arc::make_mut(view.services.get_mut(&id).expect("declared"));
         status.endpoints[0].verdict = Verdict::Down;
+        status.deliveries.push(Delivery {
+            accepted: status.selection.served.clone(),
+            ttl: Duration::from_secs(60),
+            ..Delivery::new("corp".parse().expect("a name"), Hash([0; 32]), 1, Timestamp(1))
+        });
         view.outages.insert(id, Arc::new(Outages::new(Outage::Major, Timestamp(1))));
         page_of(&view, &SeriesLimits { endpoints: true, ..SeriesLimits::default() })
     }
@@ -177,6 +215,9 @@ pub(super) mod tests {
             r#"holdfast_service_served_endpoints{service="shop",pool="eu"} 1"#,
             r#"holdfast_service_served_endpoints{service="shop",pool="us"} 0"#,
             r#"holdfast_service_changed_timestamp_seconds{service="shop"} 0.001"#,
+            r#"holdfast_service_delivered{service="shop",provider="corp"} 0"#,
+            r#"holdfast_service_provider_ttl_seconds{service="shop",provider="corp"} 60"#,
+            "holdfast_services_undelivered 1",
             r#"holdfast_endpoint_up{service="shop",endpoint="e"} 0"#,
             r#"holdfast_endpoint_up{service="shop",endpoint="u"} NaN"#,
         ] {

@@ -57,6 +57,9 @@ fn headline(data: &ServiceData, state: &str) -> String {
         _ if counts.served_down > 0 => {
             format!("Some clients fail: {} of {} served are down", counts.served_down, line.served)
         }
+        _ if summary::undelivered(line).any(|it| it.behind) => {
+            "A DNS provider lacks the current answer".to_owned()
+        }
         (_, Some((from, to))) => format!("Failed over from {from} to {to}"),
         ("degraded", _) if counts.down > 0 => {
             format!("Clients are served, with {} of {all} endpoints down", counts.down)

@@ -137,7 +137,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         return Err(Failure::usage(message).next("use holdfast failover, or reword --reason"));
     }
     let mut before = situation::read(&client, &common.service).await?;
-    if common.lower_ttl && before.spec.dns.external {
+    if common.lower_ttl && before.spec.dns.external && before.status.deliveries.is_empty() {
         let message = format!("{} is external, so Holdfast does not serve its TTL", common.service);
         return Err(Failure::usage(message).next("lower it at your provider, and drop --lower-ttl"));
     }

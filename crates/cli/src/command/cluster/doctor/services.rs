@@ -189,10 +189,12 @@ fn worst(line: &pb::ServiceLine) -> Option<ServiceFault> {
     if line.no_primary || line.served > 0 && line.served_standbys == line.served {
         return Some(ServiceFault::NoPrimary);
     }
+    let serves_dead = line.served_down > 0
+        || holdfast_present::summary::undelivered(line).any(|it| it.served_down > 0);
     // A brake keeps the answer of an outage after something is up again.
     if line.basis() == pb::Basis::AllDown && (line.up == 0 || line.refused) {
         Some(ServiceFault::NothingUp)
-    } else if line.served_down > 0 && line.up > 0 {
+    } else if serves_dead && line.up > 0 {
         Some(ServiceFault::ServesDead)
     } else if line.stale {
         Some(ServiceFault::Undecidable)

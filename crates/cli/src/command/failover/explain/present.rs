@@ -1,5 +1,6 @@
 //! Summarizes the present decision, from the service's status and the agent's reasoning.
 
+use holdfast_present::summary::{delivery_note, undelivered};
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
@@ -21,8 +22,9 @@ const ATTEMPTS: usize = 3;
 /// The rules and outcomes of reasons that belong in the summary, the most important first.
 ///
 /// An empty outcome matches any.
-const NOTED: [(&str, &str); 30] = [
+const NOTED: [(&str, &str); 31] = [
     ("offline_order", ""),
+    ("delivery", "behind"),
     ("authorization", "none"),
     ("authorization", "withdrawn"),
     ("authorization", "half_moved"),
@@ -177,6 +179,7 @@ impl Facts {
         rows.iter_mut().for_each(|row| row.in_dns &= !self.is_between_writers());
         let mut causes = Vec::from_iter(self.writer_trouble());
         causes.extend(endpoints::trouble(&rows, ("is", "are")));
+        causes.extend(undelivered(&self.line).map(delivery_note));
         causes.extend(strain(&self.line));
         if causes.is_empty() {
             causes.push(endpoints::all_up(&rows));
@@ -225,7 +228,8 @@ impl Facts {
                 true => "no writer".to_owned(),
                 false => addresses(&self.status.selection.clone().unwrap_or_default()),
             };
-            return format!("not answered by Holdfast; {subject} is served by {answer}");
+            let verb = if undelivered(&self.line).next().is_some() { "should be" } else { "is" };
+            return format!("not answered by Holdfast; {subject} {verb} served by {answer}");
         }
         let dns = self.spec.dns.clone().unwrap_or_default();
         let alias = via.filter(|via| via.given != via.last);
@@ -291,7 +295,8 @@ impl Facts {
             }
         });
         let is_avoidable = rows.iter().any(|row| row.health == "up" && !row.in_dns);
-        let is_overridden_down = state(&self.line) == "down" && is_avoidable;
+        let is_overridden_down =
+            state(&self.line) == "down" && is_avoidable && undelivered(&self.line).next().is_none();
         let urgent = clear.clone().filter(|_| is_overridden_down);
         let degraded = self.reasons(("failing_check", "")).find_map(|one| fact(one, "next_step"));
         let probe = probe.or(degraded.map(str::to_owned));

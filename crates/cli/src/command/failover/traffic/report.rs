@@ -164,6 +164,12 @@ fn safety(now: &Situation, goal: &Goal) -> Option<String> {
 
 /// How long clients may still get the old answer.
 fn caching(before: &Situation) -> Option<String> {
+    if let Some(slowest) = before.status.deliveries.iter().max_by_key(|it| it.ttl_ms) {
+        return Some(format!(
+            "Clients follow once DNS provider {} has the change and its TTL has expired: holdfast status {}",
+            slowest.provider, before.spec.id
+        ));
+    }
     if before.spec.dns.external {
         return Some("Clients follow when your DNS provider or proxy does.".to_owned());
     }

@@ -1,10 +1,12 @@
 //! `holdfast dns ttl …`: temporarily lowers a TTL and reports when that has taken effect.
 //!
 //! Cached answers expire one old TTL after the last agent began serving the new TTL. `lower` gets
-//! that time from every agent and waits for the expiry.
+//! that time from every agent and waits for the expiry. At a DNS provider, the old TTL starts to
+//! expire when the provider accepts the new one.
 
 use std::time::Duration;
 
+use holdfast_failover::delivery::OVERDUE_AFTER;
 use holdfast_failover::ttl::{calm_ttl, short_ttl};
 use holdfast_types::spec::{FLOOR, Service};
 use holdfast_types::time::millis;
@@ -123,9 +125,18 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let order = set(&client, &service, to, args.lasting, &args.reason).await?;
     client.renew();
     let published_at = published(&client, &dns.name, order.index).await?;
+    let provider_ttl = await_providers(&client, &service).await?;
     let ttl = current(&client, &service).await?;
     let set_at = Timestamp(order.expires_at_ms).before(args.lasting);
-    let safe_at = safe_at(&ttl, set_at, published_at);
+    let mut safe_at = safe_at(&ttl, set_at, published_at);
+    if provider_ttl > to {
+        note(&format!(
+            "the DNS provider keeps a TTL of {}, so clients need that long to follow a cutover",
+            humanize::seconds(provider_ttl)
+        ));
+        safe_at = safe_at.max(clock::now() + Duration::from_millis(provider_ttl));
+    }
+    let to = to.max(provider_ttl);
     let long_enough = safe_at.0 < order.expires_at_ms;
     let outlook = if long_enough {
         "safe to cut over at"
@@ -175,6 +186,7 @@ pub(crate) async fn lower_for_cutover(
     let settings = leader_view(&client).await?.settings.unwrap_or_default();
     let floor = Duration::from_millis(settings.ttl_floor_ms);
     let (short, calm) = (short_ttl(dns, floor), calm_ttl(dns, floor));
+    await_providers(&client, id).await?;
     // A longer TTL may still be cached, if the manifest was changed recently.
     let mut ttl = current(&client, id).await?;
     let mut safe = Timestamp(ttl.forgotten_at_ms);
@@ -184,6 +196,7 @@ pub(crate) async fn lower_for_cutover(
         client.begin_again();
         let published_at = published(&client, dns.name.as_str(), order.index).await?;
         let set_at = Timestamp(order.expires_at_ms).before(lasting);
+        await_providers(&client, id).await?;
         ttl = current(&client, id).await?;
         safe = safe_at(&ttl, set_at, published_at);
         // An override that is left behind expires by itself, so this must not stop the cutover.
@@ -256,6 +269,28 @@ fn supersedes(new: &pb::Override, old: &pb::Override) -> bool {
         && old.actor == new.actor
         && old.expires_at_ms <= new.expires_at_ms
         && lowered_to(old) >= lowered_to(new)
+}
+
+/// Waits until all DNS providers have the current answer, and returns their longest TTL in
+/// milliseconds, or 0 without a provider.
+async fn await_providers(client: &Client, service: &ServiceId) -> Result<u64, Failure> {
+    let deadline = tokio::time::Instant::now() + OVERDUE_AFTER;
+    loop {
+        client.begin_again();
+        let entry = get(client, service, false).await?.service;
+        let deliveries = entry.and_then(|entry| entry.status).unwrap_or_default().deliveries;
+        let Some(lagging) = deliveries.iter().find(|it| it.behind_since_ms.is_some()) else {
+            return Ok(deliveries.iter().map(|it| it.ttl_ms).max().unwrap_or_default());
+        };
+        if tokio::time::Instant::now() >= deadline {
+            let message = format!(
+                "it is not safe to cut over: DNS provider {} has not accepted the TTL of service {service}",
+                lagging.provider
+            );
+            return Err(Failure::error(message).next("holdfast dns providers shows why; holdfast dns ttl list shows the overrides in force"));
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
 }
 
 /// Reads the TTL that a service has now.
