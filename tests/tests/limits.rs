@@ -71,7 +71,7 @@ const ROWS: &[(&str, &[Value])] = &[
         "names that `dns providers` lists per provider",
         &[("providers/src/status.rs", "MOST_NAMES", "")],
     ),
-    ("lag before `DnsProviderLags`", &[("providers/src/status.rs", "ALERT_AFTER", "")]),
+    ("lag before `DnsProviderLags`", &[("failover/src/delivery.rs", "OVERDUE_AFTER", "")]),
     ("certificates tracked for expiry", &[("state/src/access/inventory.rs", "MOST", "")]),
     (
         "tracked certificates of one holder",
