@@ -229,6 +229,8 @@ pub const FAILURE_RATIO: u32 = 19;
 pub const REACHABLE_SHARES: u32 = 19;
 /// Guards run hooks, calls name ports and endpoints, and claims can be renewed.
 pub const GUARD_HOOKS: u32 = 19;
+/// A DNS provider in a dry run has no effect on which declarations are accepted.
+pub const INERT_DRY_RUNS: u32 = 19;
 /// A zone that declares no name servers has the agents of its group.
 pub const MEMBER_NAME_SERVERS: u32 = 19;
 /// Backups in a directory of a removed agent leave the ledger.

@@ -1,6 +1,7 @@
 //! DNS providers (`kind: DnsProvider`): zones hosted elsewhere, in which the leader writes the
 //! records of external services.
 
+use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -94,6 +95,12 @@ pub struct DnsProvider {
     /// `route53`, `cloudflare`: the base URL of the API. Value: URL. Default: the provider's public API.
     #[serde(default)]
     pub url: String,
+    /// `route53`: names that are written as weighted record sets. Value: list of DNS names. Default: `[]`.
+    #[serde(default)]
+    pub weighted: Vec<DnsName>,
+    /// `route53`: domains with their hosted zone ids. Endpoints in them are written as aliases. Default: `{}`.
+    #[serde(default)]
+    pub alias_zones: BTreeMap<DnsName, String>,
 }
 
 serialize_briefly! { DnsProvider {
@@ -112,7 +119,9 @@ serialize_briefly! { DnsProvider {
     "secret": secret,
     "role": role,
     "region": region,
-    "url": url
+    "url": url,
+    "weighted": weighted,
+    "alias_zones": alias_zones
 } }
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -121,7 +130,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 const LONGEST: usize = 2048;
 
 impl DnsProvider {
-    /// Most names in `adopt`.
+    /// Most names in each of `adopt`, `weighted` and `alias_zones`.
     pub const MOST_ADOPTED: usize = 1000;
 
     /// Returns all providers among the resources.
@@ -132,15 +141,39 @@ impl DnsProvider {
         })
     }
 
+    /// Returns the providers that write a name. Dry runs write nothing.
+    pub fn writing<'a>(
+        resources: &'a Resources,
+        name: &'a DnsName,
+    ) -> impl Iterator<Item = (&'a ResourceName, &'a Self)> {
+        Self::all(resources)
+            .filter(move |(_, provider)| !provider.dry_run && name.is_within(&provider.zone))
+            .filter(move |(_, provider)| provider.covers(name, &provider.subzones(resources)))
+    }
+
     /// Returns the zones of other providers that lie below this one's, and take their names from it.
+    ///
+    /// A dry run takes names only from other dry runs.
     pub fn subzones(&self, resources: &Resources) -> Vec<DnsName> {
-        let zones = Self::all(resources).map(|(_, other)| &other.zone);
+        let others = Self::all(resources).filter(|(_, other)| self.dry_run || !other.dry_run);
+        let zones = others.map(|(_, other)| &other.zone);
         zones.filter(|zone| **zone != self.zone && zone.is_within(&self.zone)).cloned().collect()
     }
 
     /// Returns `true` if this provider writes the name, given its [subzones](Self::subzones).
     pub fn covers(&self, name: &DnsName, subzones: &[DnsName]) -> bool {
         name.is_within(&self.zone) && !subzones.iter().any(|zone| name.is_within(zone))
+    }
+
+    /// Returns `true` if the name is declared to be written as weighted record sets.
+    pub fn expresses_weights(&self, name: &DnsName) -> bool {
+        self.weighted.contains(name)
+    }
+
+    /// Returns the hosted zone id of the closest domain in `alias_zones` that contains a host.
+    pub fn alias_zone(&self, host: &DnsName) -> Option<&str> {
+        let mut domains = core::iter::successors(Some(host.clone()), DnsName::parent);
+        domains.find_map(|domain| self.alias_zones.get(&domain)).map(String::as_str)
     }
 
     /// Returns why a service cannot be written as plain records, with the next step.
@@ -153,7 +186,9 @@ impl DnsProvider {
             );
         }
         let is_plain = matches!(service.policy, Policy::Failover | Policy::Multivalue { .. });
-        (!is_plain && !self.approximate).then(|| {
+        let is_weighted =
+            service.policy == Policy::Weighted && self.expresses_weights(&service.dns.name);
+        (!is_plain && !is_weighted && !self.approximate).then(|| {
             format!(
                 "plain records cannot express policy {}; use failover or multivalue, or set \
                  `approximate: true` in the DnsProvider to give every client all served endpoints",
@@ -237,6 +272,36 @@ impl DnsProvider {
         Ok(())
     }
 
+    fn validate_route53_records(&self) -> Result<(), SpecError> {
+        for (key, count) in
+            [("weighted", self.weighted.len()), ("alias_zones", self.alias_zones.len())]
+        {
+            if count > 0 && self.r#type != DnsProviderType::Route53 {
+                let label = self.r#type.label();
+                return Err(spec_error(key, format!("type {label} does not use it; remove it")));
+            }
+            if count > Self::MOST_ADOPTED {
+                return Err(spec_error(key, format!("list at most {} names", Self::MOST_ADOPTED)));
+            }
+        }
+        if let Some(name) = self.weighted.iter().find(|name| !name.is_within(&self.zone)) {
+            let problem = format!("{name} is not in zone {}; write the full name", self.zone);
+            return Err(spec_error("weighted", problem));
+        }
+        for (domain, id) in &self.alias_zones {
+            if domain.is_wildcard() {
+                let problem = format!("{domain} is a wildcard; write the domain without `*.`");
+                return Err(spec_error("alias_zones", problem));
+            }
+            if !(1..=32).contains(&id.len()) || !id.bytes().all(|byte| byte.is_ascii_alphanumeric())
+            {
+                let problem = format!("{domain} needs a hosted zone id, such as Z2FDTNDATAQYW2");
+                return Err(spec_error("alias_zones", problem));
+            }
+        }
+        Ok(())
+    }
+
     fn validate_access(&self) -> Result<(), SpecError> {
         if self.r#type == DnsProviderType::Rfc2136 {
             if self.host_and_port().is_none() {
@@ -313,6 +378,7 @@ impl Plain for DnsProvider {
         }
         self.validate_keys()?;
         self.validate_access()?;
+        self.validate_route53_records()?;
         if self.owner.len() > 63 || !self.owner.chars().all(Self::fits_owner) {
             return Err(spec_error("owner", "write at most 63 letters, digits and -_./"));
         }
@@ -385,6 +451,11 @@ mod tests {
             ("route53", json!({ "role": "web-identity" }), "access_key_id: type route53 with a"),
             ("route53", json!({ "role": "x", "access_key_id": "", "secret": "" }), "role: write"),
             ("route53", json!({ "zone_id": "/hostedzone/Z1" }), "zone_id: write only the id"),
+            ("route53", json!({ "weighted": ["example.com"] }), ""),
+            ("route53", json!({ "weighted": ["www"] }), "weighted: www is not in zone"),
+            ("route53", json!({ "alias_zones": { "lb.test": "Z2" } }), ""),
+            ("route53", json!({ "alias_zones": { "lb.test": "" } }), "alias_zones: lb.test needs"),
+            ("cloudflare", json!({ "weighted": ["example.com"] }), "weighted: type cloudflare"),
             ("cloudflare", json!({ "min_ttl": "30s" }), ""),
             ("cloudflare", json!({ "min_ttl": "1s" }), "min_ttl: must be 30s to 1h"),
             ("cloudflare", json!({ "secret": "hush\n" }), "secret: it contains a line break"),

@@ -1,14 +1,31 @@
 //! Refuses external services that the DNS provider of their name cannot write, and the reverse.
 
 use alloc::format;
+use alloc::vec::Vec;
 
 use holdfast_ops::resource::{DnsProvider, ResourceSpec};
+use holdfast_types::logic_version::INERT_DRY_RUNS;
+use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Service, spec_error};
 
 use crate::State;
 use crate::log::command::Rejection;
 
 impl State {
+    /// Returns `true` if services must suit this provider.
+    fn constrains_services(&self, provider: &DnsProvider) -> bool {
+        !provider.dry_run || self.data.logic_version < INERT_DRY_RUNS
+    }
+
+    /// Returns the zones below a provider's in which services must suit another provider instead.
+    fn constraining_subzones(&self, provider: &DnsProvider) -> Vec<DnsName> {
+        DnsProvider::all(&self.data.resources)
+            .filter(|(_, other)| self.constrains_services(other))
+            .map(|(_, other)| other.zone.clone())
+            .filter(|zone| *zone != provider.zone && zone.is_within(&provider.zone))
+            .collect()
+    }
+
     /// Checks that every provider that would write a service can do so.
     pub(crate) fn check_providers_of(&self, service: &Service) -> Result<(), Rejection> {
         let (resources, dns) = (&self.data.resources, &service.dns);
@@ -18,7 +35,8 @@ impl State {
         let around = DnsProvider::all(resources).filter(|(_, it)| dns.name.is_within(&it.zone));
         for (name, provider) in around {
             if let Some(why) = provider.refusal(service)
-                && provider.covers(&dns.name, &provider.subzones(resources))
+                && self.constrains_services(provider)
+                && provider.covers(&dns.name, &self.constraining_subzones(provider))
             {
                 let problem = format!("dnsprovider {name} writes {}, and {why}", dns.name);
                 return Err(Rejection::InvalidSpec(spec_error("dns.name", problem)));
@@ -36,7 +54,10 @@ impl State {
                 next_step: "apply the DnsProvider with --in global".into(),
             });
         }
-        let subzones = provider.subzones(&self.data.resources);
+        if !self.constrains_services(provider) {
+            return Ok(());
+        }
+        let subzones = self.constraining_subzones(provider);
         let refused = self
             .data
             .services

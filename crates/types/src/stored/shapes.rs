@@ -281,7 +281,7 @@ const SHAPES: &[Shape] = shapes! {
     Direction [ away back rebuild ]
     DnsCheck { port name record_type expect_rcode expect_data tcp @18 assertions @18 }
     DnsProvider { type zone dry_run adopt approximate owner min_ttl scan_interval server key_name algorithm zone_id access_key_id
-        secret role region url }
+        secret role region url weighted @19 alias_zones @19 }
     DnsProviderType [ rfc2136 route53 cloudflare ]
     Dnssec { algorithm denial validity delays }
     DomainCheck { domain min_days_left rdap tls }

@@ -439,7 +439,13 @@ spec:
 apiVersion: holdfast/v1
 kind: DnsProvider
 metadata: { name: route53 }
-spec: { type: route53, zone: example.org, zone_id: Z0EXAMPLE, role: web-identity }
+spec:
+  type: route53
+  zone: example.org
+  zone_id: Z0EXAMPLE
+  role: web-identity
+  weighted: [shop.example.org]
+  alias_zones: { eu-west-1.elb.amazonaws.com: Z2EXAMPLE }
 ---
 apiVersion: holdfast/v1
 kind: DnsProvider
