@@ -1,18 +1,23 @@
 //! The records that a provider should have, derived from what Holdfast's DNS would answer.
 
+mod layout;
+mod routes;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use holdfast_failover::answers::{Answers, NameAnswers, Pick};
-use holdfast_failover::serving::{Serving, ServingPool};
+use holdfast_failover::serving::LazyServing;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::resource::DnsProvider;
 use holdfast_types::shared_map::SharedMap;
-use holdfast_types::spec::{Policy, RecordData, Service};
+use holdfast_types::spec::{Address, Policy, RecordData, Service};
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 
+pub(crate) use self::layout::Layout;
 use crate::hold::Hold;
-use crate::records::{Kind, RecordSet};
+use crate::records::{Kind, RecordSet, Sets, Zone};
 
 /// Position in a group's log. A restore or forced recovery raises the generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,13 +28,32 @@ pub struct Position {
     pub index: u64,
 }
 
+/// Relative shares of traffic by address or host name.
+type Shares = BTreeMap<String, u32>;
+
+/// What a [`Layout`] needs to write a target in another form than its plain sets.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Forms {
+    /// The addresses that replace a CNAME where there can be none.
+    flattened: Sets,
+    /// The shares for each type, including those of `flattened`.
+    shares: BTreeMap<Kind, Shares>,
+    /// Every endpoint, served or not, with its IP addresses.
+    endpoints: Vec<(Address, Vec<IpAddr>)>,
+    /// `true` if the service never answers with a CNAME.
+    always_flattens: bool,
+    /// `true` if Holdfast's own answers follow weights.
+    has_weights: bool,
+    is_ttl_raised: bool,
+}
+
 /// What should be at one name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
-    /// These sets, at least one. The note says how they differ from Holdfast's own answers.
+    /// These plain sets, at least one. The note says how they differ from Holdfast's own answers.
     ///
     /// A `hold` limits which addresses or host name they replace.
-    Records { sets: BTreeMap<Kind, RecordSet>, note: String, hold: Option<Hold> },
+    Records { sets: Sets, note: String, hold: Option<Hold>, forms: Forms },
     /// Whatever is there now, for this reason.
     Held(&'static str),
     /// Nothing can be written until a resource is changed, for this reason.
@@ -50,6 +74,24 @@ pub struct Desired {
 }
 
 impl Desired {
+    /// Returns the relative weight with which each address or host name would be written at a
+    /// name that has no records yet. It is empty if nothing would be written.
+    pub fn shares(&self, provider: &DnsProvider, name: &DnsName) -> BTreeMap<String, u32> {
+        let mut shares = Shares::new();
+        let Some(Target::Records { sets, forms, .. }) = self.names.get(name).map(|it| &**it) else {
+            return shares;
+        };
+        let zone = Zone::default();
+        for (kind, set) in (Layout { provider, zone: &zone, name, forms }).arrange(sets) {
+            shares.extend(set.values.into_keys().map(|value| (value, 1)));
+            for route in set.routes.iter().filter(|route| route.share() > 0) {
+                let values = route.destination.values(kind).into_iter();
+                shares.extend(values.map(|value| (value, u32::from(route.share()))));
+            }
+        }
+        shares
+    }
+
     /// Advances to newer answers, with work in proportion to the change. Returns `true` if any
     /// name should have other records now. `restored_at` is the start of a restore's pause, while that lasts.
     pub fn follow(
@@ -102,80 +144,78 @@ impl Target {
         if answers.refused {
             return Self::Held("the service fails closed, which a provider cannot do");
         }
-        let is_shifting = service.policy == Policy::Failover;
-        let minor = answers.serving.as_ref().filter(|_| is_shifting);
-        let minor = minor.map(|serving| in_minor_pools(&serving.get())).unwrap_or_default();
-        let least = provider.min_ttl().as_secs();
-        let (mut sets, mut notes) = (BTreeMap::new(), BTreeSet::new());
-        for set in answers.sets.all().iter() {
-            let Some((kind, values)) = values_of(set.usual_records(), &minor) else { continue };
-            if kind == Kind::Cname && service.dns.name == provider.zone {
-                let why = "a zone apex cannot be a CNAME; set `dns.flatten: true` in the service";
-                return Self::Refused(why.into());
+        let mut forms = Forms::new(service, answers);
+        let mut sets = Sets::new();
+        let mut note = "";
+        for set in answers.sets.all().iter().chain(&answers.flattened) {
+            let Some((kind, _)) = set.records.first().and_then(|(data, _)| typed_value(data))
+            else {
+                continue;
+            };
+            let shares = answers.record_shares(set).into_iter();
+            let shares = shares.filter_map(|(data, share)| Some((typed_value(&data)?.1, share)));
+            forms.shares.insert(kind, shares.collect());
+            forms.is_ttl_raised |= set.ttl < provider.min_ttl();
+            if set.records.len() > 1 {
+                forms.has_weights |=
+                    matches!(set.pick, Pick::Weighted(_) | Pick::Sticky(_) | Pick::Steered(_));
+                note = lost_steering(&set.pick, &service.policy).unwrap_or(note);
             }
-            notes.extend(approximation(&set.pick, kind).filter(|_| set.records.len() > 1));
-            if set.ttl.as_secs() < least {
-                notes.insert("the TTL is raised to min_ttl");
-            }
-            let ttl = u32::try_from(set.ttl.as_secs().max(least)).unwrap_or(u32::MAX);
-            sets.insert(kind, RecordSet::new(ttl, values));
+            let ttl = u32::try_from(set.ttl.max(provider.min_ttl()).as_secs()).unwrap_or(u32::MAX);
+            let plain = answers.plain_records(set, &service.policy);
+            let values = plain.iter().filter_map(typed_value).map(|(_, value)| value);
+            let form =
+                if sets.contains_key(&Kind::Cname) { &mut forms.flattened } else { &mut sets };
+            form.insert(kind, RecordSet::new(ttl, values));
         }
         if sets.is_empty() {
             return Self::Held("no served endpoint has an address");
         }
-        Self::Records { sets, note: Vec::from_iter(notes).join("; "), hold }
+        Self::Records { sets, note: note.into(), hold, forms }
+    }
+
+    /// Returns the types that are written at the name now, or after a failover to any pool.
+    pub(crate) fn kinds(
+        &self,
+        provider: &DnsProvider,
+        zone: &Zone,
+        name: &DnsName,
+    ) -> BTreeSet<Kind> {
+        let Self::Records { sets, forms, .. } = self else { return BTreeSet::new() };
+        let layout = Layout { provider, zone, name, forms };
+        layout.arrange(sets).into_keys().chain(layout.endpoint_kinds()).collect()
     }
 }
 
-/// Returns the values of pools that get less than half as much traffic as the largest pool.
-///
-/// Plain records share traffic equally, so a shift of 1% would otherwise become one of 50%.
-fn in_minor_pools(serving: &Serving) -> BTreeSet<String> {
-    let share = |pool: &ServingPool| pool.endpoints.iter().map(|it| u64::from(it.weight)).sum();
-    let largest: u64 = serving.pools.iter().map(share).max().unwrap_or_default();
-    let (mut minor, mut major) = (BTreeSet::new(), BTreeSet::new());
-    for (pool, endpoint) in serving.served() {
-        let values = if share(pool) * 2 < largest { &mut minor } else { &mut major };
-        values.extend(endpoint.ips().iter().map(ToString::to_string));
-        values.extend(endpoint.address.host_name().map(|name| name.as_str().to_owned()));
-    }
-    &minor - &major
-}
-
-/// Returns the type and values of a set that is written; `None` for other types.
-fn values_of(
-    records: &[(RecordData, u32)],
-    minor: &BTreeSet<String>,
-) -> Option<(Kind, Vec<String>)> {
-    let read = |(data, weight): &(RecordData, u32)| match data {
-        RecordData::A(ip) => Some((Kind::A, ip.to_string(), *weight)),
-        RecordData::Aaaa(ip) => Some((Kind::Aaaa, ip.to_string(), *weight)),
-        RecordData::Cname(name) => Some((Kind::Cname, name.as_str().to_owned(), *weight)),
-        _ => None,
-    };
-    let mut all: Vec<_> = records.iter().filter_map(read).collect();
-    // An address family that only a minor pool has keeps its records.
-    if all.iter().any(|(_, value, _)| !minor.contains(value)) {
-        all.retain(|(_, value, _)| !minor.contains(value));
-    }
-    let kind = all.first()?.0;
-    if kind == Kind::Cname {
-        all.sort_by_key(|(_, _, weight)| std::cmp::Reverse(*weight));
-        all.truncate(1);
-    }
-    Some((kind, all.into_iter().map(|(_, value, _)| value).collect()))
-}
-
-/// Says what is lost when a choice among several records is written as a plain set.
-fn approximation(pick: &Pick, kind: Kind) -> Option<&'static str> {
-    match pick {
-        Pick::All => None,
-        Pick::Rerouted(_) => Some("rerouted regions get the same records as other clients"),
-        _ if kind == Kind::Cname => Some("a name has one CNAME, so only one host name is written"),
-        Pick::Rotate(_) => Some("every answer has all served endpoints"),
-        Pick::Weighted(_) | Pick::Sticky(_) | Pick::Steered(_) => {
-            Some("weights and steering do not apply: the records share traffic equally")
+impl Forms {
+    fn new(service: &Service, answers: &NameAnswers) -> Self {
+        let serving = answers.serving.as_ref().map(LazyServing::get).unwrap_or_default();
+        let endpoints = serving.endpoints().map(|(_, it)| (it.address.clone(), it.ips().to_vec()));
+        Self {
+            endpoints: endpoints.collect(),
+            always_flattens: service.dns.flatten,
+            ..Self::default()
         }
+    }
+}
+
+/// Returns the type and canonical value of a record; `None` for a type that is not written.
+fn typed_value(data: &RecordData) -> Option<(Kind, String)> {
+    match data {
+        RecordData::A(ip) => Some((Kind::A, ip.to_string())),
+        RecordData::Aaaa(ip) => Some((Kind::Aaaa, ip.to_string())),
+        RecordData::Cname(name) => Some((Kind::Cname, name.as_str().to_owned())),
+        _ => None,
+    }
+}
+
+/// Says what no form of records preserves of a choice among several.
+fn lost_steering(pick: &Pick, policy: &Policy) -> Option<&'static str> {
+    match (pick, policy) {
+        (Pick::Rerouted(_), _) => Some("rerouted regions get the same records as other clients"),
+        (Pick::Rotate(_), _) => Some("the limit on records per answer does not apply"),
+        (_, Policy::Failover | Policy::Weighted | Policy::Multivalue { .. }) => None,
+        _ => Some("the answer does not depend on the client"),
     }
 }
 

@@ -1,13 +1,11 @@
 //! Compares one name with its target, and decides whether Holdfast may change it.
 
-use std::collections::BTreeMap;
-
-use holdfast_ops::resource::DnsProvider;
+use holdfast_ops::resource::{DnsProvider, DnsProviderType};
 use holdfast_types::DnsName;
 
-use crate::desired::Target;
+use crate::desired::{Layout, Target};
 use crate::ownership::{Marker, Owner};
-use crate::records::{Change, Kind, RecordSet, Zone};
+use crate::records::{CLOUDFLARE_MIN_TTL, Change, Kind, Sets, Zone};
 use crate::status::NameState;
 
 /// What is to be done at one name.
@@ -19,6 +17,8 @@ pub(crate) struct Plan {
     pub(crate) changes: Vec<Change>,
     /// `true` if the name is not Holdfast's yet.
     pub(crate) claims: bool,
+    /// Why a failover to some pool could not be written. The note includes it.
+    pub(crate) obstacle: Option<String>,
 }
 
 impl Plan {
@@ -30,8 +30,8 @@ impl Plan {
         name: &DnsName,
         target: &Target,
     ) -> Self {
-        let (sets, note, hold) = match target {
-            Target::Records { sets, note, hold } => (sets, note, hold),
+        let (plain, note, hold, forms) = match target {
+            Target::Records { sets, note, hold, forms } => (sets, note, hold, forms),
             Target::Held(why) => {
                 return Self::idle(NameState::Held, format!("{why}; the last records stay"));
             }
@@ -45,7 +45,10 @@ impl Plan {
             return Self::idle(NameState::Pending, "the zone has not been read yet".into());
         };
         let found = owner.marker(zone, &marker);
-        if let Some(why) = conflict(provider, zone, name, sets, &found) {
+        let layout = Layout { provider, zone, name, forms };
+        let mut sets = layout.arrange(plain);
+        let ttl_note = raise_to_accepted_ttl(provider, owner, zone, &mut sets);
+        if let Some(why) = conflict(provider, zone, name, &sets, &found) {
             return Self::idle(NameState::Conflict, why);
         }
         let change = |kind| {
@@ -68,8 +71,17 @@ impl Plan {
             }
         }
         changes.extend(claims.then(|| owner.claim(marker)));
-        let state = if changes.is_empty() { NameState::InSync } else { NameState::Pending };
-        Self { state, note: note.clone(), changes, claims }
+        let obstacle = layout.obstacle();
+        let state = match obstacle {
+            _ if !changes.is_empty() => NameState::Pending,
+            Some(_) => NameState::Unready,
+            None => NameState::InSync,
+        };
+        let mut notes = Vec::from_iter(obstacle.clone());
+        notes.extend((!note.is_empty()).then(|| note.clone()));
+        notes.extend(layout.notes(plain, &sets));
+        notes.extend(ttl_note);
+        Self { state, note: notes.join("; "), changes, claims, obstacle }
     }
 
     /// Returns the conditions that make a claim fail if the name is no longer as free as in `zone`.
@@ -92,8 +104,29 @@ impl Plan {
     }
 
     fn idle(state: NameState, note: String) -> Self {
-        Self { state, note, changes: Vec::new(), claims: false }
+        Self { state, note, changes: Vec::new(), claims: false, obstacle: None }
     }
+}
+
+/// Raises TTLs if Cloudflare has rejected `min_ttl`, and returns a note in that case.
+///
+/// The client writes the fence with the lowest TTL that the zone accepts.
+fn raise_to_accepted_ttl(
+    provider: &DnsProvider,
+    owner: &Owner,
+    zone: &Zone,
+    sets: &mut Sets,
+) -> Option<String> {
+    let is_rejected = provider.r#type == DnsProviderType::Cloudflare
+        && provider.min_ttl().as_secs() < u64::from(CLOUDFLARE_MIN_TTL)
+        && owner.fence_in(zone).is_some_and(|fence| fence.ttl == CLOUDFLARE_MIN_TTL);
+    if !is_rejected || sets.values().any(|set| set.is_proxied) {
+        return None;
+    }
+    for set in sets.values_mut() {
+        set.ttl = set.ttl.max(CLOUDFLARE_MIN_TTL);
+    }
+    Some(format!("the zone's plan allows no TTL below {CLOUDFLARE_MIN_TTL}s; remove `min_ttl`"))
 }
 
 /// Returns the sets that would keep a server from answering with the records at a name.
@@ -110,7 +143,7 @@ fn conflict(
     provider: &DnsProvider,
     zone: &Zone,
     name: &DnsName,
-    sets: &BTreeMap<Kind, RecordSet>,
+    sets: &Sets,
     marker: &Marker<'_>,
 ) -> Option<String> {
     if let Marker::Foreign(other) = marker {
@@ -128,14 +161,15 @@ fn conflict(
         });
     }
     let existing = Kind::MANAGED.into_iter().filter_map(|kind| Some((kind, zone.get(name, kind)?)));
-    if let Some(feature) = existing.clone().find_map(|(_, set)| set.feature) {
-        return Some(format!("it uses {feature}; replace that with a plain record first"));
+    if let Some(feature) = existing.clone().find_map(|(_, set)| set.unsupported.as_ref()) {
+        return Some(format!(
+            "it uses {feature}; remove that first, so that only Holdfast decides"
+        ));
     }
-    let has_others = zone.kinds_at(name).iter().any(|kind| !Kind::MANAGED.contains(kind));
-    if has_others && sets.contains_key(&Kind::Cname) {
+    if sets.is_empty() {
         return Some(
-            "it has records of other types, so it cannot be a CNAME; set `dns.flatten: true` in \
-             the service"
+            "it has records of other types, so it cannot be a CNAME, and no address of the served \
+             host is known; check that the agents can resolve the host"
                 .into(),
         );
     }

@@ -5,9 +5,15 @@ use std::fmt;
 use std::net::IpAddr;
 
 use holdfast_types::DnsName;
+use serde::{Deserialize, Serialize};
+
+/// The lowest TTL of a Cloudflare zone without an Enterprise plan.
+pub(crate) const CLOUDFLARE_MIN_TTL: u32 = 60;
+/// The TTL assumed for an alias, which has that of its target. This is a load balancer's.
+const ALIAS_TTL: u32 = 60;
 
 /// Type of a record.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Kind {
     A,
     Aaaa,
@@ -58,7 +64,7 @@ impl Kind {
 }
 
 /// One record of a listing.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Record {
     pub(crate) name: DnsName,
     pub(crate) kind: Kind,
@@ -67,46 +73,146 @@ pub(crate) struct Record {
     pub(crate) value: String,
     /// What the provider needs to change the record: its id, or its own spelling of the value.
     pub(crate) handle: String,
-    /// The provider's own feature that the record uses, such as `an alias`.
-    pub(crate) feature: Option<&'static str>,
+    pub(crate) feature: Option<Feature>,
 }
 
+/// What distinguishes a record from a plain one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Feature {
+    /// Clients connect to Cloudflare, which forwards to the record's value.
+    Proxied,
+    /// The record stands for this Route 53 set, which has the values and the TTL.
+    Route(Route),
+    /// Something that Holdfast cannot preserve, such as `a Route 53 health check`.
+    Unsupported(String),
+}
+
+/// A Route 53 record set that is weighted, an alias or both, with all that its deletion must name.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Route {
+    pub(crate) weight: Option<Weight>,
+    pub(crate) destination: Destination,
+}
+
+/// The share of a set among those of its name and type.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Weight {
+    pub(crate) identifier: String,
+    pub(crate) value: u8,
+}
+
+/// What a [`Route`] answers with.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Destination {
+    /// Values in the provider's spelling.
+    Values { ttl: u32, values: Vec<String> },
+    /// The records of a host, whose name is in canonical spelling.
+    Alias { host: String, zone_id: String, evaluates_health: bool },
+}
+
+impl Destination {
+    /// Returns the addresses or host names in canonical spelling.
+    pub(crate) fn values(&self, kind: Kind) -> Vec<String> {
+        match self {
+            Self::Values { values, .. } => {
+                values.iter().map(|value| kind.canonical(value)).collect()
+            }
+            Self::Alias { host, .. } => vec![host.clone()],
+        }
+    }
+
+    fn ttl(&self) -> u32 {
+        match self {
+            Self::Values { ttl, .. } => *ttl,
+            Self::Alias { .. } => ALIAS_TTL,
+        }
+    }
+}
+
+impl Route {
+    /// Returns the weight, which is 1 for the only set of a name and type.
+    pub(crate) fn share(&self) -> u8 {
+        self.weight.as_ref().map_or(1, |weight| weight.value)
+    }
+}
+
+impl fmt::Display for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.destination {
+            Destination::Values { values, .. } => f.write_str(&values.join(" "))?,
+            Destination::Alias { host, .. } => write!(f, "alias {host}")?,
+        }
+        self.weight.as_ref().map_or(Ok(()), |weight| write!(f, " weight {}", weight.value))
+    }
+}
+
+/// The record sets at one name.
+pub(crate) type Sets = BTreeMap<Kind, RecordSet>;
+
 /// The records of one type at one name.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RecordSet {
-    /// The TTL; 0 if the records differ in it.
+    /// The TTL; 0 if the records differ in it, or are proxied, so that no resolver has their values.
     pub(crate) ttl: u32,
     /// Each canonical value with its [handle](Record::handle), which is empty until it is written.
     pub(crate) values: BTreeMap<String, String>,
-    pub(crate) feature: Option<&'static str>,
+    pub(crate) is_proxied: bool,
+    /// Route 53's aliases and weighted sets. If there are any, `ttl` and `values` summarize them.
+    pub(crate) routes: Vec<Route>,
+    /// See [`Feature::Unsupported`].
+    pub(crate) unsupported: Option<String>,
 }
 
 impl RecordSet {
     pub(crate) fn new(ttl: u32, values: impl IntoIterator<Item = String>) -> Self {
         let values = values.into_iter().map(|value| (value, String::new())).collect();
-        Self { ttl, values, feature: None }
+        Self { ttl, values, ..Self::default() }
+    }
+
+    /// Creates a set whose values are those of the routes that get traffic.
+    pub(crate) fn routed(kind: Kind, mut routes: Vec<Route>) -> Self {
+        routes.sort();
+        // Route 53 uses all sets equally if all weights are 0.
+        let has_weights = routes.iter().any(|route| route.share() > 0);
+        let used = routes.iter().filter(|route| !has_weights || route.share() > 0);
+        let ttl = used.clone().map(|route| route.destination.ttl()).max().unwrap_or_default();
+        let summary = Self::new(ttl, used.flat_map(|route| route.destination.values(kind)));
+        Self { routes, ..summary }
+    }
+
+    /// Returns `true` if both sets have the same values with the same weights.
+    fn has_same_targets(&self, other: &Self) -> bool {
+        self.values.keys().eq(other.values.keys())
+            && self.routes.iter().map(Route::share).eq(other.routes.iter().map(Route::share))
     }
 
     /// Returns `true` if resolvers cannot tell the two sets apart.
     pub(crate) fn matches(&self, other: &Self) -> bool {
-        self.ttl == other.ttl && self.values.keys().eq(other.values.keys())
+        self.ttl == other.ttl
+            && self.is_proxied == other.is_proxied
+            && self.routes == other.routes
+            && self.has_same_targets(other)
     }
 }
 
 impl fmt::Display for RecordSet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const MOST_SHOWN: usize = 8;
-        let shown: Vec<&str> = self.values.keys().take(MOST_SHOWN).map(String::as_str).collect();
-        f.write_str(&shown.join(", "))?;
-        if self.values.len() > MOST_SHOWN {
-            write!(f, " and {} more", self.values.len() - MOST_SHOWN)?;
+        const MAX_SHOWN: usize = 8;
+        let all: Vec<String> = if self.routes.is_empty() {
+            self.values.keys().cloned().collect()
+        } else {
+            self.routes.iter().map(ToString::to_string).collect()
+        };
+        f.write_str(&all[..all.len().min(MAX_SHOWN)].join(", "))?;
+        if all.len() > MAX_SHOWN {
+            write!(f, " and {} more", all.len() - MAX_SHOWN)?;
         }
-        write!(f, " (TTL {})", self.ttl)
+        if self.is_proxied { f.write_str(" (proxied)") } else { write!(f, " (TTL {})", self.ttl) }
     }
 }
 
 /// The replacement of one record set. It must fail unless the provider has `before`.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Change {
     pub(crate) name: DnsName,
     pub(crate) kind: Kind,
@@ -122,7 +228,11 @@ impl Change {
 
     /// Returns the number of records that a request for this change has at most.
     pub(crate) fn size(&self) -> usize {
-        self.before.iter().chain(&self.after).map(|set| set.values.len()).sum()
+        self.before
+            .iter()
+            .chain(&self.after)
+            .map(|set| set.values.len().max(set.routes.len()))
+            .sum()
     }
 
     /// Returns `true` if the set has fewer records afterwards.
@@ -134,7 +244,7 @@ impl Change {
     /// Returns `true` unless only the TTL changes.
     pub(crate) fn moves_traffic(&self) -> bool {
         let sets = self.before.as_ref().zip(self.after.as_ref());
-        sets.is_none_or(|(before, after)| !before.values.keys().eq(after.values.keys()))
+        sets.is_none_or(|(before, after)| !before.has_same_targets(after))
     }
 }
 
@@ -175,7 +285,19 @@ impl Zone {
         if set.ttl != ttl {
             set.ttl = 0;
         }
-        set.feature = set.feature.or(feature);
+        match feature {
+            Some(Feature::Route(route)) => {
+                let RecordSet { mut routes, unsupported, .. } = std::mem::take(set);
+                // Two pages may overlap.
+                routes.retain(|known| *known != route);
+                routes.push(route);
+                *set = RecordSet { unsupported, ..RecordSet::routed(kind, routes) };
+                return;
+            }
+            Some(Feature::Proxied) => set.is_proxied = true,
+            Some(Feature::Unsupported(feature)) => set.unsupported = Some(feature),
+            None => {}
+        }
         set.values.insert(kind.canonical(&value), handle);
     }
 

@@ -20,6 +20,8 @@ pub enum NameState {
     Held,
     /// The name has this owner's marker but no service, so it does not fail over.
     Orphaned,
+    /// The records match the decision, but those of another pool could not be written.
+    Unready,
 }
 
 impl NameState {
@@ -32,6 +34,7 @@ impl NameState {
             Self::Refused => "refused",
             Self::Held => "held",
             Self::Orphaned => "orphaned",
+            Self::Unready => "unready",
         }
     }
 

@@ -2,11 +2,15 @@
 //!
 //! A batch is one transaction, and fails if it deletes an id that is gone; that is the fence. Its
 //! records reach the edge one by one, so addresses are patched, never deleted and created again.
+//!
+//! Only some plans allow a TTL below 60 s. If `min_ttl` is lower, the fence is written with it, so
+//! the first write shows whether the zone accepts it. If not, all TTLs are raised.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use holdfast_notify::Secret;
+use holdfast_notify::{FileAnswer, Secret};
 use holdfast_ops::resource::DnsProvider;
 use holdfast_types::DnsName;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
@@ -14,19 +18,24 @@ use hyper::{HeaderMap, Method};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use url::Url;
 
 use super::http::{Http, failure, unreadable};
-use super::{Connections, Cursor, Failure, Limits, Page, Provider};
-use crate::records::{Change, Kind, Record};
+use super::{Connections, Cursor, Failure, Found, Limits, Page, Provider};
+use crate::records::{CLOUDFLARE_MIN_TTL, Change, Feature, Kind, Record};
 
 const PUBLIC: &str = "https://api.cloudflare.com/client/v4";
 const PER_PAGE: usize = 5000;
+/// The TTL that means "automatic". Proxied records have no other.
+const AUTOMATIC: u32 = 1;
+/// The TTL that resolvers get for an automatic one.
+const AUTOMATIC_SECONDS: u32 = 300;
 
 pub(super) struct Cloudflare {
     http: Http,
     headers: HeaderMap,
     token: Secret,
+    /// The lowest TTL that the zone has not rejected; `None` if every plan allows `min_ttl`.
+    lowest_ttl: Option<AtomicU32>,
 }
 
 #[derive(Deserialize)]
@@ -67,26 +76,76 @@ impl Cloudflare {
         let bearer = HeaderValue::from_str(&format!("Bearer {}", spec.secret));
         let bearer = bearer.map_err(|_| "secret: it is not an API token")?;
         let json = HeaderValue::from_static("application/json");
+        let min_ttl = u32::try_from(spec.min_ttl().as_secs()).unwrap_or(u32::MAX);
         Ok(Self {
             http: Http::new(spec, PUBLIC, &format!("zones/{}/dns_records", spec.zone_id), with)?,
             headers: [(AUTHORIZATION, bearer), (CONTENT_TYPE, json)].into_iter().collect(),
             token: Secret::new(&spec.secret),
+            lowest_ttl: (min_ttl < CLOUDFLARE_MIN_TTL).then(|| AtomicU32::new(min_ttl)),
         })
     }
 
-    async fn call<T: DeserializeOwned>(
-        &self,
-        method: Method,
-        url: Url,
-        body: Vec<u8>,
-    ) -> Result<T, Failure> {
-        let answer = self.http.send(method, &url, self.headers.clone(), body).await?;
+    async fn post(&self, changes: &mut [Change]) -> Result<FileAnswer, Failure> {
+        let mut batch = Batch::default();
+        for change in changes {
+            batch.add(change);
+        }
+        let body =
+            serde_json::to_vec(&batch).map_err(|error| Failure::failed(error.to_string()))?;
+        let url = self.http.url("/batch", Vec::new());
+        self.http.send(Method::POST, &url, self.headers.clone(), body).await
+    }
+
+    /// Posts a batch, and repeats it with higher TTLs if a low one may have caused its rejection.
+    async fn post_with_accepted_ttl(&self, changes: &mut [Change]) -> Result<FileAnswer, Failure> {
+        let Some(lowest) = &self.lowest_ttl else { return self.post(changes).await };
+        let ttl = lowest.load(Ordering::Relaxed);
+        set_lowest_ttl(changes, ttl);
+        let answer = self.post(changes).await?;
+        if answer.status != 400 || ttl == CLOUDFLARE_MIN_TTL {
+            return Ok(answer);
+        }
+        set_lowest_ttl(changes, CLOUDFLARE_MIN_TTL);
+        let answer = self.post(changes).await?;
+        if answer.status == 200 {
+            lowest.store(CLOUDFLARE_MIN_TTL, Ordering::Relaxed);
+        }
+        Ok(answer)
+    }
+
+    fn parse<T: DeserializeOwned>(&self, answer: &FileAnswer) -> Result<T, Failure> {
         if answer.status == 200 {
             return serde_json::from_slice(&answer.body).map_err(|_| unreadable("Cloudflare"));
         }
         let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
         let message = said["errors"][0]["message"].as_str().unwrap_or_default();
-        Err(failure(&answer, false, message, std::slice::from_ref(&self.token)))
+        Err(failure(answer, false, message, std::slice::from_ref(&self.token)))
+    }
+}
+
+impl Listed {
+    fn into_record(self) -> Option<Record> {
+        Some(Record {
+            name: DnsName::new(&self.name).ok()?,
+            kind: Kind::named(&self.r#type),
+            ttl: match self.ttl {
+                _ if self.proxied => 0,
+                AUTOMATIC => AUTOMATIC_SECONDS,
+                ttl => ttl,
+            },
+            value: self.content,
+            handle: self.id,
+            feature: self.proxied.then_some(Feature::Proxied),
+        })
+    }
+}
+
+/// Gives the fence, which is the first change, exactly this TTL, and no other set a lower one.
+fn set_lowest_ttl(changes: &mut [Change], lowest: u32) {
+    for (index, change) in changes.iter_mut().enumerate() {
+        if let Some(set) = change.after.as_mut().filter(|set| !set.is_proxied) {
+            set.ttl = if index == 0 { lowest } else { set.ttl.max(lowest) };
+        }
     }
 }
 
@@ -97,10 +156,11 @@ impl Batch {
         let (old_ttl, mut old) =
             change.before.clone().map(|it| (it.ttl, it.values)).unwrap_or_default();
         if let Some(after) = &mut change.after {
-            let ttl = after.ttl;
+            let is_proxied = after.is_proxied;
+            let ttl = if is_proxied { AUTOMATIC } else { after.ttl };
             let kept: Vec<_> = after.values.keys().map(|value| old.remove(value)).collect();
             for ((value, id), kept) in after.values.iter_mut().zip(kept) {
-                let is_unchanged = kept.is_some() && old_ttl == ttl;
+                let is_unchanged = kept.is_some() && old_ttl == ttl && !is_proxied;
                 // The fence needs a new id.
                 let spare = || old.pop_first().map(|(_, id)| id);
                 *id =
@@ -108,6 +168,10 @@ impl Batch {
                 let content = kind.spelled(value);
                 let mut record =
                     json!({ "name": name, "type": kind.label(), "content": content, "ttl": ttl });
+                // Never `false`: a patch must keep a proxy that was turned on since the last read.
+                if is_proxied {
+                    record["proxied"] = true.into();
+                }
                 if id.is_empty() {
                     self.posts.push(record);
                 } else if !is_unchanged {
@@ -129,40 +193,43 @@ impl Provider for Cloudflare {
             records: 200,
             pages_by_offset: true,
             checks_absence: false,
+            page: PER_PAGE,
+            lookups_per_name: 2,
         }
     }
 
     async fn list(&self, mut cursor: Cursor) -> Result<Page, Failure> {
         // In this order, a record that is replaced keeps its place.
-        cursor.extend([("order", "name".to_owned()), ("per_page", PER_PAGE.to_string())]);
-        let listing: Listing =
-            self.call(Method::GET, self.http.url("", cursor), Vec::new()).await?;
-        let read = |listed: Listed| {
-            Some(Record {
-                name: DnsName::new(&listed.name).ok()?,
-                kind: Kind::named(&listed.r#type),
-                ttl: listed.ttl,
-                value: listed.content,
-                handle: listed.id,
-                feature: listed.proxied.then_some("Cloudflare's proxy"),
-            })
-        };
+        cursor.push(("order".into(), "name".into()));
+        cursor.push(("per_page".into(), PER_PAGE.to_string()));
+        let url = self.http.url("", cursor);
+        let answer = self.http.send(Method::GET, &url, self.headers.clone(), Vec::new()).await?;
+        let listing: Listing = self.parse(&answer)?;
         let Pages { page, total_pages } = listing.result_info;
+        let next = (page < total_pages).then(|| ("page".to_owned(), (page + 1).to_string()));
         Ok(Page {
-            records: listing.result.into_iter().filter_map(read).collect(),
-            next: Vec::from_iter((page < total_pages).then(|| ("page", (page + 1).to_string()))),
+            records: listing.result.into_iter().filter_map(Listed::into_record).collect(),
+            next: Vec::from_iter(next),
         })
     }
 
-    async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
-        let mut batch = Batch::default();
-        for change in &mut *changes {
-            batch.add(change);
+    async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure> {
+        let filter = names.first().map(|name| ("name.exact".to_owned(), name.as_str().to_owned()));
+        let page = self.list(Vec::from_iter(filter)).await?;
+        if !page.next.is_empty() {
+            return Err(Failure::failed("the records of one name do not fit on a page"));
         }
-        let body =
-            serde_json::to_vec(&batch).map_err(|error| Failure::failed(error.to_string()))?;
-        let said: Value =
-            self.call(Method::POST, self.http.url("/batch", Vec::new()), body).await?;
+        Ok(Found { records: page.records, names: 1 })
+    }
+
+    /// A token's permissions cover a whole zone, so a write of the fence has tested them.
+    async fn check_permissions(&self, _: &[(DnsName, Kind)]) -> Result<(), Failure> {
+        Ok(())
+    }
+
+    async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
+        let answer = self.post_with_accepted_ttl(changes).await?;
+        let said: Value = self.parse(&answer)?;
         let sets = changes.iter_mut().filter_map(|change| change.after.as_mut());
         let posted = sets.flat_map(|set| set.values.values_mut()).filter(|id| id.is_empty());
         for (index, id) in posted.enumerate() {
@@ -184,7 +251,7 @@ mod tests {
         let mut change = Change {
             name: "www.example.com".parse().expect("a name"),
             kind,
-            before: Some(RecordSet { ttl: 60, values, feature: None }),
+            before: Some(RecordSet { ttl: 60, values, ..RecordSet::default() }),
             after: Some(RecordSet::new(ttl, after.iter().map(|it| (*it).to_owned()))),
         };
         let mut batch = Batch::default();
@@ -197,6 +264,25 @@ mod tests {
                 .map(move |it| format!("{verb} {}{}", text(it, "id"), text(it, "content")))
         });
         words.collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn proxied_records_are_patched_and_created_with_the_proxy() {
+        let proxied = |values: &[&str]| RecordSet {
+            values: values.iter().map(|it| ((*it).to_owned(), it.to_uppercase())).collect(),
+            is_proxied: true,
+            ..RecordSet::default()
+        };
+        let mut batch = Batch::default();
+        batch.add(&mut Change {
+            name: "www.example.com".parse().expect("a name"),
+            kind: Kind::A,
+            before: Some(proxied(&["a"])),
+            after: Some(proxied(&["b", "c"])),
+        });
+        for record in [&batch.patches[0], &batch.posts[0]] {
+            assert_eq!((&record["proxied"], &record["ttl"]), (&json!(true), &json!(1)));
+        }
     }
 
     #[test]

@@ -1,0 +1,144 @@
+//! Arranges a target as Route 53 aliases and weighted sets.
+
+use std::cmp::Reverse;
+
+use data_encoding::HEXLOWER;
+use holdfast_types::DnsName;
+use sha2::{Digest as _, Sha256};
+
+use super::Shares;
+use super::layout::{Layout, address_kind};
+use crate::records::{Destination, Kind, RecordSet, Route, Sets, Weight};
+
+/// Route 53's limit on weighted sets of one name and type.
+pub(super) const MAX_WEIGHTED_SETS: usize = 100;
+/// Start of the set identifiers that Holdfast chooses.
+const IDENTIFIER_PREFIX: &str = "holdfast-";
+
+impl Layout<'_> {
+    /// Returns the aliases that replace a CNAME; `None` unless every hosted zone is known.
+    pub(super) fn aliases(&self, cname: &RecordSet) -> Option<Sets> {
+        let mut served = Vec::new();
+        for (value, share) in self.shares(Kind::Cname, cname) {
+            let host = self.hosts().find(|host| host.as_str() == value)?;
+            served.push((host, self.alias(host)?, share));
+        }
+        let mut sets = Sets::new();
+        for kind in [Kind::A, Kind::Aaaa] {
+            let aliases = served.iter().filter(|(host, ..)| self.has_family(host, kind));
+            let aliases: Vec<_> =
+                aliases.map(|(_, alias, share)| (alias.clone(), *share)).collect();
+            let Some((first, _)) = aliases.first() else { continue };
+            let set = if self.is_weighted() {
+                self.weighted(kind, aliases)
+            } else {
+                RecordSet::routed(kind, vec![Route { weight: None, destination: first.clone() }])
+            };
+            sets.insert(kind, set);
+        }
+        Some(sets)
+    }
+
+    /// Returns a weighted set for each served value.
+    pub(super) fn weighted_values(&self, kind: Kind, plain: &RecordSet) -> RecordSet {
+        let destination = |value| Destination::Values { ttl: plain.ttl, values: vec![value] };
+        let shares = self.shares(kind, plain).into_iter();
+        self.weighted(kind, shares.map(|(value, share)| (destination(value), share)).collect())
+    }
+
+    /// Returns the alias to a host that the name already has, or else one from `alias_zones`.
+    pub(super) fn alias(&self, host: &DnsName) -> Option<Destination> {
+        let present =
+            self.present_alias(host, Kind::A).or_else(|| self.present_alias(host, Kind::Aaaa));
+        present.cloned().or_else(|| {
+            let zone_id = self.provider.alias_zone(host)?.to_owned();
+            Some(Destination::Alias {
+                host: host.as_str().to_owned(),
+                zone_id,
+                evaluates_health: false,
+            })
+        })
+    }
+
+    fn present_routes(&self, kind: Kind) -> &[Route] {
+        self.zone.get(self.name, kind).map(|set| set.routes.as_slice()).unwrap_or_default()
+    }
+
+    fn present_alias(&self, wanted: &DnsName, kind: Kind) -> Option<&Destination> {
+        // The AWS console puts this label before the name of a load balancer.
+        let is_wanted = |host: &str| {
+            host == wanted.as_str() || host.strip_prefix("dualstack.") == Some(wanted.as_str())
+        };
+        let mut destinations = self.present_routes(kind).iter().map(|route| &route.destination);
+        destinations.find(|it| matches!(it, Destination::Alias { host, .. } if is_wanted(host)))
+    }
+
+    /// Returns `true` if a host gets an alias of this type. An unresolved host is taken for IPv4.
+    fn has_family(&self, host: &DnsName, kind: Kind) -> bool {
+        let endpoint = self.forms.endpoints.iter().find(|(it, _)| it.host_name() == Some(host));
+        let ips = endpoint.map(|(_, ips)| ips.as_slice()).unwrap_or_default();
+        ips.iter().any(|ip| address_kind(*ip) == kind)
+            || ips.is_empty() && kind == Kind::A
+            || self.present_alias(host, kind).is_some()
+    }
+
+    fn shares(&self, kind: Kind, plain: &RecordSet) -> Shares {
+        match self.forms.shares.get(&kind) {
+            Some(shares) if self.is_weighted() => shares.clone(),
+            _ => plain.values.keys().map(|value| (value.clone(), 1)).collect(),
+        }
+    }
+
+    fn weighted(&self, kind: Kind, mut shares: Vec<(Destination, u32)>) -> RecordSet {
+        shares.sort_by_key(|(_, share)| Reverse(*share));
+        let largest = shares.first().map_or(1, |(_, share)| *share);
+        let divisor = shares.iter().map(|(_, share)| *share).fold(0, gcd).max(1);
+        let served =
+            shares.into_iter().map(|(to, share)| (to, weight(share / divisor, largest / divisor)));
+        let mut routes: Vec<Route> = Vec::new();
+        for (destination, value) in served.chain(self.standbys(kind).map(|alias| (alias, 0))) {
+            if routes.len() < MAX_WEIGHTED_SETS
+                && routes.iter().all(|it| it.destination != destination)
+            {
+                let identifier = self.identifier(kind, &destination);
+                routes.push(Route { weight: Some(Weight { identifier, value }), destination });
+            }
+        }
+        RecordSet::routed(kind, routes)
+    }
+
+    /// Returns the aliases that stay in a weighted set while they are not served.
+    ///
+    /// They preserve their hosted zone ids, which Route 53 checks before a failover needs them.
+    /// Targets in the same zone are left out: if one were deleted, every write would be rejected.
+    fn standbys(&self, kind: Kind) -> impl Iterator<Item = Destination> {
+        self.hosts()
+            .filter(move |_| kind != Kind::Cname && !self.forms.always_flattens)
+            .filter(move |host| !host.is_within(&self.provider.zone) && self.has_family(host, kind))
+            .filter_map(move |host| self.alias(host))
+    }
+
+    /// Returns the identifier that a person gave to this destination, or one derived from it.
+    fn identifier(&self, kind: Kind, destination: &Destination) -> String {
+        let values = destination.values(kind);
+        let present =
+            self.present_routes(kind).iter().filter(|it| it.destination.values(kind) == values);
+        let mut given = present.filter_map(|route| Some(&route.weight.as_ref()?.identifier));
+        given.find(|it| !it.starts_with(IDENTIFIER_PREFIX)).cloned().unwrap_or_else(|| {
+            let hash = Sha256::digest(values.concat());
+            format!("{IDENTIFIER_PREFIX}{}", HEXLOWER.encode(&hash[..6]))
+        })
+    }
+}
+
+/// Scales a share to a weight from 1 to 255. It is exact if the largest share fits.
+fn weight(share: u32, largest: u32) -> u8 {
+    let limit = u64::from(u8::MAX);
+    let range = u64::from(largest).max(limit);
+    let rounded = (u64::from(share) * limit + range / 2) / range;
+    u8::try_from(rounded).unwrap_or(u8::MAX).max(1)
+}
+
+fn gcd(first: u32, second: u32) -> u32 {
+    if second == 0 { first } else { gcd(second, first % second) }
+}
