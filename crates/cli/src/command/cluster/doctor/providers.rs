@@ -26,11 +26,12 @@ fn finding(provider: &pb::DnsProviderStatus) -> Finding {
         return Finding::ok(CHECK, format!("{name} is in a dry run, and writes nothing"));
     }
     if provider.lag_ms < USUAL_LAG_MS {
-        return orphans(provider)
-            .unwrap_or_else(|| Finding::ok(CHECK, format!("{name} is up to date")));
+        return without_lag(provider);
     }
-    let mut behind =
-        provider.names.iter().filter(|one| !matches!(&*one.state, "held" | "in_sync" | "orphaned"));
+    let mut behind = provider
+        .names
+        .iter()
+        .filter(|one| matches!(&*one.state, "pending" | "conflict" | "refused"));
     let cause = match behind.next() {
         Some(first) if provider.problem.is_empty() => {
             format!("{}: {} {}", first.name, first.state, first.note)
@@ -44,6 +45,32 @@ fn finding(provider: &pb::DnsProviderStatus) -> Finding {
     } else {
         Finding::warning(CHECK, text, NEXT)
     }
+}
+
+/// Judges a provider at which no write is overdue.
+fn without_lag(provider: &pb::DnsProviderStatus) -> Finding {
+    let name = shown(&provider.name);
+    if !provider.problem.is_empty() {
+        return Finding::warning(
+            CHECK,
+            format!("{name} is failing: {}", shown(&provider.problem)),
+            NEXT,
+        );
+    }
+    for (state, consequence) in [
+        ("unready", "could not write a failover of"),
+        ("conflict", "cannot write"),
+        ("refused", "cannot write"),
+        ("held", "has held back the records of"),
+    ] {
+        if let Some(first) = provider.names.iter().find(|one| one.state == state) {
+            let text = format!("{} {consequence} {}: {}", provider.name, first.name, first.note);
+            return Finding::warning(CHECK, shown(&text).to_string(), NEXT);
+        }
+    }
+    let is_current = provider.out_of_sync == 0 && provider.scan_age_ms.is_some();
+    let state = if is_current { "up to date" } else { "being updated" };
+    orphans(provider).unwrap_or_else(|| Finding::ok(CHECK, format!("{name} is {state}")))
 }
 
 /// Warns about owned names that have no service.
@@ -64,14 +91,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_provider_is_a_finding_once_it_is_behind_for_longer_than_a_write_takes() {
+    fn a_provider_with_a_name_out_of_sync_is_never_up_to_date() {
+        for (state, level) in [
+            ("pending", Level::Ok),
+            ("held", Level::Warning),
+            ("unready", Level::Warning),
+            ("conflict", Level::Warning),
+        ] {
+            let found = finding(&pb::DnsProviderStatus {
+                names: vec![pb::DnsProviderName { state: state.into(), ..Default::default() }],
+                out_of_sync: 1,
+                scan_age_ms: Some(0),
+                ..Default::default()
+            });
+            assert_eq!(found.level, level, "{state}");
+            assert!(!found.text.contains("up to date"), "{}", found.text);
+        }
+    }
+
+    #[test]
+    fn a_failing_provider_is_a_warning_until_it_lags() {
         let level = |lag_ms, lagging| {
             let problem = "it responded 429".to_owned();
             let found =
                 finding(&pb::DnsProviderStatus { lag_ms, lagging, problem, ..Default::default() });
             (found.level, found.text.ends_with("429"))
         };
-        assert_eq!(level(400, false), (Level::Ok, false));
+        assert_eq!(level(400, false), (Level::Warning, true));
         assert_eq!(level(9000, false), (Level::Warning, true));
         assert_eq!(level(90_000, true), (Level::Bad, true));
     }
