@@ -2,6 +2,7 @@
 
 pub(crate) mod drift;
 mod freezes;
+pub(crate) mod provider_warnings;
 pub(crate) mod revisions;
 
 use std::ops::Bound;
@@ -92,6 +93,8 @@ impl Declarations {
             .and_then(|resource| self.taking_place(resource))
             .and_then(|resource| self.with_sealed_secrets(resource));
         let if_revision = call.body.if_revision;
+        let warn = |resource| provider_warnings::for_resource(&self.0.latest(), resource);
+        let provider_warnings = resource.as_ref().map(warn).unwrap_or_default();
         if call.body.validate_only {
             let index = self.0.read(call.within).await?.answers.index;
             let (agreement, resource) = (&self.0.deps.agreement, resource?);
@@ -103,7 +106,7 @@ impl Declarations {
             let came_to = agreement.check_resource(&resource, if_revision);
             let came_to = came_to.map_err(Refusal::from)?;
             let (revision, changed) = (came_to.revision, came_to.changed);
-            return Ok(pb::ApplyResourceResponse { index, revision, changed });
+            return Ok(pb::ApplyResourceResponse { index, revision, changed, provider_warnings });
         }
         let key = resource.as_ref().ok().map(Resource::key);
         let command = resource.map(|resource| Command::ApplyResource { resource, if_revision });
@@ -111,7 +114,12 @@ impl Declarations {
         let scheduled = self.0.await_scheduled(key, changed.index, call.within).await;
         scheduled.map_err(|why| why.with("request_id", call.body.request_id.as_str()))?;
         let (revision, new) = changed.stored();
-        Ok(pb::ApplyResourceResponse { index: changed.index, revision, changed: new })
+        Ok(pb::ApplyResourceResponse {
+            index: changed.index,
+            revision,
+            changed: new,
+            provider_warnings,
+        })
     }
 
     /// Checks when a new window or freeze takes place. The group itself knows no time zones.

@@ -20,10 +20,22 @@ use super::writer_lease::check_lease;
 use crate::access::check_secrets;
 use crate::audit::attester::service_has_secret;
 use crate::recovery::recovery_time;
+use crate::resources::provider_warnings::{self, lacks_provider};
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
 use crate::server::services::{entry, in_namespace, named, page_size, service_id};
+
+/// Returns the endpoints that a declaration removes, given the view from before it is stored.
+fn removed_endpoints(service: &Service, view: &View) -> Vec<String> {
+    let Some(stored) = view.services.get(&service.id) else { return Vec::new() };
+    let after = with_leased(service, &stored.spec, &stored.leased);
+    let servers: BTreeSet<_> = after.endpoints().map(|(_, it)| (&it.address, it.port)).collect();
+    let gone = stored.spec.endpoints().filter(|(_, one)| {
+        !servers.contains(&(&one.address, one.port)) && after.endpoint(&one.name).is_none()
+    });
+    gone.map(|(_, one)| one.name.to_string()).collect()
+}
 
 /// The losses that the usual rule bears and this one does not.
 fn blind_after(view: &View, rule: &Quorum) -> Vec<String> {
@@ -64,18 +76,9 @@ impl Registry {
         let recovery_shortfall = service.as_ref().map(arithmetic).unwrap_or_default();
         let secrets_in_clear = service.as_ref().map(check_secrets::in_clear).unwrap_or_default();
         let if_revision = call.body.if_revision;
-        // Before a change there is no knowing what it takes away.
-        let missing = |service: &Service, view: &View| {
-            let Some(stored) = view.services.get(&service.id) else { return Vec::new() };
-            let after = with_leased(service, &stored.spec, &stored.leased);
-            let stored = stored.spec.endpoints();
-            let servers: BTreeSet<_> =
-                after.endpoints().map(|(_, it)| (&it.address, it.port)).collect();
-            let gone = stored.filter(|(_, one)| {
-                !servers.contains(&(&one.address, one.port)) && after.endpoint(&one.name).is_none()
-            });
-            gone.map(|(_, one)| one.name.to_string()).collect::<Vec<_>>()
-        };
+        let warn = |service| provider_warnings::for_service(&self.0.latest(), service);
+        let provider_warnings = service.as_ref().map(warn).unwrap_or_default();
+        let lacks_provider = service.as_ref().is_ok_and(|it| lacks_provider(&self.0.latest(), it));
         if call.body.validate_only {
             let service = service?;
             let view = self.0.agreed(call.within).await?;
@@ -89,7 +92,7 @@ impl Registry {
             let came_to = self.0.deps.agreement.check_service(&service, if_revision);
             let Declared { revision, changed } = came_to.map_err(Refusal::from)?;
             let ttl_floor_ms = millis(view.settings.ttl_floor);
-            let endpoints_gone = missing(&service, &view);
+            let endpoints_gone = removed_endpoints(&service, &view);
             return Ok(pb::ApplyServiceResponse {
                 index,
                 revision,
@@ -99,12 +102,16 @@ impl Registry {
                 blind_after: blind_after(&view, &service.quorum),
                 secrets_in_clear,
                 recovery_shortfall,
+                provider_warnings,
+                lacks_provider,
                 loops_through: loops_through(&view, &service),
             });
         }
         let rule = service.as_ref().map(|service| service.quorum.clone()).unwrap_or_default();
-        let endpoints_gone =
-            service.as_ref().map(|service| missing(service, &self.0.latest())).unwrap_or_default();
+        let endpoints_gone = service
+            .as_ref()
+            .map(|service| removed_endpoints(service, &self.0.latest()))
+            .unwrap_or_default();
         let named = service.as_ref().ok().filter(|it| it.host_names().next().is_some()).cloned();
         let command = service.map(|service| Command::ApplyService { service, if_revision });
         let changed = self.0.change(&call, &call.body.request_id, command).await?;
@@ -121,6 +128,8 @@ impl Registry {
             blind_after,
             secrets_in_clear,
             recovery_shortfall,
+            provider_warnings,
+            lacks_provider,
             loops_through: named.map(|service| loops_through(&view, &service)).unwrap_or_default(),
         })
     }

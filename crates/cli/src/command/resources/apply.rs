@@ -22,6 +22,7 @@ mod target_group;
 
 use std::path::PathBuf;
 
+use holdfast_types::DnsName;
 use holdfast_types::logic_version::RESILIENCE_TARGETS;
 use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
@@ -108,6 +109,10 @@ struct Applied {
     dead: Vec<pb::DeadAlias>,
     /// Of a service: the name that it answers.
     answers: Option<String>,
+    /// Of a service: its external name, if no provider had a zone for it.
+    uncovered_name: Option<DnsName>,
+    /// Of a DNS provider: its zone.
+    provider_zone: Option<DnsName>,
 }
 
 impl Applied {

@@ -68,7 +68,17 @@ fn warnings_of(one: &Applied, run: &[Applied]) -> Vec<String> {
             one.name
         )
     });
-    one.warnings.iter().cloned().chain(dead).collect()
+    let zones = || run.iter().filter_map(|other| other.provider_zone.as_ref());
+    let uncovered =
+        one.uncovered_name.iter().filter(|name| !zones().any(|zone| name.is_within(zone)));
+    let uncovered = uncovered.map(|name| {
+        format!(
+            "service {}: no DnsProvider covers {name}, so its DNS records do not fail over; unless \
+             only proxies follow the service, correct the name or add a provider for its zone",
+            one.name
+        )
+    });
+    one.warnings.iter().cloned().chain(dead).chain(uncovered).collect()
 }
 
 /// A dry run judges each document by what is stored, and so not by those before it in the run.
@@ -168,6 +178,16 @@ mod tests {
     use crate::manifest::sample::{SERVICE, ZONE};
     use crate::manifest::{self, Format};
     use crate::output::Format as Form;
+
+    #[test]
+    fn a_provider_in_the_same_run_covers_a_name() {
+        let run = [
+            Applied { uncovered_name: "shop.example.org".parse().ok(), ..Applied::default() },
+            Applied { provider_zone: "example.org".parse().ok(), ..Applied::default() },
+        ];
+        assert!(warnings_of(&run[0], &run).is_empty());
+        assert!(warnings_of(&run[0], &run[..1])[0].contains("no DnsProvider covers shop."));
+    }
 
     #[test]
     fn a_dry_run_shows_what_would_be_sent() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use holdfast_ops::resource::{Resource, ResourceKind};
+use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_types::spec::{Service, Zone};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
@@ -169,7 +169,9 @@ async fn resource(
     let (kind, name) = (resource.spec.kind().noun(), resource.name.to_string());
     let what = format!("apply {kind} {name}");
     let answer = rpc!(client.settle(what), resources.apply_resource(message));
-    let pb::ApplyResourceResponse { index, revision, changed } = match answer.await {
+    let pb::ApplyResourceResponse { index, revision, changed, provider_warnings } = match answer
+        .await
+    {
         Ok(answer) => answer,
         Err(refusal) if refusal.message().contains("there is no service ") => {
             return Err(match client.sole_group() {
@@ -183,6 +185,7 @@ async fn resource(
     };
     let mut warnings = if changed { lints::of_resource(&resource) } else { Vec::new() };
     warnings.extend(adapted);
+    warnings.extend(provider_warnings);
     warnings.extend(drift::warning(client, index));
     if changed
         && resource.spec.kind() == ResourceKind::StatusPage
@@ -192,7 +195,21 @@ async fn resource(
         warnings.push(format!("{kind} {name}: its matchers select only services of group {group}"));
     }
     let group = client.told().group.get().cloned();
-    Ok(Applied { kind, name, changed, revision, index, group, warnings, ..Applied::default() })
+    let provider_zone = match resource.spec {
+        ResourceSpec::DnsProvider(provider) => Some(provider.zone),
+        _ => None,
+    };
+    Ok(Applied {
+        kind,
+        name,
+        changed,
+        revision,
+        index,
+        group,
+        warnings,
+        provider_zone,
+        ..Applied::default()
+    })
 }
 
 /// Sends one zone, as this part of the command, and warns of its records without a target.
@@ -262,7 +279,7 @@ async fn zone_alone(
             .chain(drift::warning(client, answer.index))
             .collect(),
         dead: answer.dead_aliases,
-        answers: None,
+        ..Applied::default()
     })
 }
 
@@ -305,6 +322,7 @@ async fn service(
     warnings.extend(lints::in_clear(&service.id, &answer.secrets_in_clear));
     warnings.extend(lints::too_slow(&service.id, &answer.recovery_shortfall));
     warnings.extend(drift::warning(client, answer.index));
+    warnings.extend(answer.provider_warnings);
     if !answer.loops_through.is_empty() {
         warnings.push(format!(
             "service {}: its endpoints lead back to it through service {}, so DNS loops when both fail over; \
@@ -328,8 +346,9 @@ async fn service(
         index: answer.index,
         group: client.told().group.get().cloned(),
         warnings,
-        dead: Vec::new(),
         answers: (!service.dns.external).then(|| service.dns.name.to_string()),
+        uncovered_name: answer.lacks_provider.then(|| service.dns.name.clone()),
+        ..Applied::default()
     })
 }
 

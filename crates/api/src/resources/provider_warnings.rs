@@ -1,0 +1,71 @@
+//! Finds names that a declaration leaves without a DNS provider.
+//!
+//! Every function takes the view from before the declaration is stored.
+
+use holdfast_ops::resource::{DnsProvider, Resource, ResourceSpec};
+use holdfast_state::View;
+use holdfast_types::DnsName;
+use holdfast_types::spec::{Service, ServiceDns};
+
+/// Returns a warning for each provider at which a service gives up its name.
+pub(crate) fn for_service(view: &View, service: &Service) -> Vec<String> {
+    let former = stored_name(view, service).filter(|name| Some(*name) != external_name(service));
+    let Some(name) = former else { return Vec::new() };
+    let warnings = DnsProvider::writing(&view.resources, name).map(|(provider, _)| {
+        format!(
+            "service {}: {name} is orphaned at dnsprovider {provider}, so its records stay and no \
+             longer fail over; when clients have moved, delete them and the TXT record _holdfast.{name}",
+            service.id
+        )
+    });
+    warnings.collect()
+}
+
+/// Returns `true` if a service gets an external name outside the zones of all providers.
+///
+/// A cluster without any provider serves its external services through proxies.
+pub(crate) fn lacks_provider(view: &View, service: &Service) -> bool {
+    let new = external_name(service).filter(|name| Some(*name) != stored_name(view, service));
+    let mut providers = DnsProvider::all(&view.resources).peekable();
+    providers.peek().is_some()
+        && new.is_some_and(|name| providers.all(|(_, provider)| !name.is_within(&provider.zone)))
+}
+
+/// Returns a warning for each provider that stops writing names when this resource is stored.
+pub(crate) fn for_resource(view: &View, resource: &Resource) -> Vec<String> {
+    let ResourceSpec::DnsProvider(applied) = &resource.spec else { return Vec::new() };
+    let mut warnings = Vec::new();
+    for (key, stored) in DnsProvider::all(&view.resources).filter(|(_, it)| !it.dry_run) {
+        let is_orphaned = |name: &DnsName| {
+            if *key == resource.name {
+                return applied.dry_run || applied.zone != stored.zone;
+            }
+            !applied.dry_run
+                && name.is_within(&applied.zone)
+                && !stored.zone.is_within(&applied.zone)
+        };
+        let subzones = stored.subzones(&view.resources);
+        let names = view.answers.external.keys();
+        let mut orphans = names.filter(|name| stored.covers(name, &subzones) && is_orphaned(name));
+        let Some(first) = orphans.next() else { continue };
+        let names = match orphans.count() {
+            0 => first.to_string(),
+            more => format!("{first} and {more} more"),
+        };
+        warnings.push(format!(
+            "dnsprovider {key} stops writing {names} in zone {}, so the records there are orphaned \
+             and no longer fail over; make sure that clients do not use them",
+            stored.zone
+        ));
+    }
+    warnings
+}
+
+fn external_name(service: &Service) -> Option<&DnsName> {
+    let dns = &service.dns;
+    (dns.external && !ServiceDns::is_placeholder(&dns.name)).then_some(&dns.name)
+}
+
+fn stored_name<'a>(view: &'a View, service: &Service) -> Option<&'a DnsName> {
+    external_name(&view.services.get(&service.id)?.spec)
+}
