@@ -3,6 +3,8 @@
 
 mod conformance;
 
+mod record_forms;
+
 use std::fs;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
