@@ -3,4 +3,6 @@
 pub(crate) mod decision;
 pub(crate) mod listener_status;
 pub(crate) mod providers;
+#[cfg(test)]
+mod shares_tests;
 pub(crate) mod xds;
