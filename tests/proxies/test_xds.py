@@ -41,6 +41,8 @@ def failover_and_weights(lab: Lab) -> None:
                 return abs(results["eu"] / 200 - share) < 0.08
 
             until(f"a share of {share}", has_share)
+    lab.write("sticky.yaml", service("shop", HTTP_PORT, (1, 1)).replace("weighted", "sticky"))
+    assert "cannot express" in " ".join(lab.holdfast("apply -f sticky.yaml --yes").split())
     lab.holdfast("delete service shop --yes")
     lab.holdfast("delete service orders --yes")
     await_site(loads, "failed")

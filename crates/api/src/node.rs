@@ -94,6 +94,10 @@ pub struct Newcomer {
 pub trait NodeFacts: Send + Sync + 'static {
     /// What never changes while it runs.
     fn identity(&self) -> NodeIdentity;
+    /// Returns `true` if it has an xDS or decision listener.
+    fn serves_proxies(&self) -> bool {
+        false
+    }
     /// Its tasks.
     fn tasks(&self) -> Vec<Task>;
     /// What it is ready for.

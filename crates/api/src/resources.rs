@@ -4,6 +4,7 @@ pub(crate) mod drift;
 mod freezes;
 pub(crate) mod provider_warnings;
 pub(crate) mod revisions;
+pub(crate) mod share_warnings;
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -94,7 +95,10 @@ impl Declarations {
             .and_then(|resource| self.with_sealed_secrets(resource));
         let if_revision = call.body.if_revision;
         let warn = |resource| provider_warnings::for_resource(&self.0.latest(), resource);
-        let provider_warnings = resource.as_ref().map(warn).unwrap_or_default();
+        let mut provider_warnings = resource.as_ref().map(warn).unwrap_or_default();
+        if let Ok(resource) = &resource {
+            provider_warnings.extend(share_warnings::for_resource(&self.0.latest(), resource));
+        }
         if call.body.validate_only {
             let index = self.0.read(call.within).await?.answers.index;
             let (agreement, resource) = (&self.0.deps.agreement, resource?);

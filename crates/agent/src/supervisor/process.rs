@@ -279,6 +279,10 @@ impl NodeFacts for AgentFacts {
         Some(Arc::new(self.waits()?))
     }
 
+    fn serves_proxies(&self) -> bool {
+        self.config().has_integrations()
+    }
+
     fn place(&self, address: IpAddr) -> Option<Place> {
         self.geo().place(address)
     }

@@ -21,6 +21,7 @@ use crate::access::check_secrets;
 use crate::audit::attester::service_has_secret;
 use crate::recovery::recovery_time;
 use crate::resources::provider_warnings::{self, lacks_provider};
+use crate::resources::share_warnings;
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
@@ -77,7 +78,10 @@ impl Registry {
         let secrets_in_clear = service.as_ref().map(check_secrets::in_clear).unwrap_or_default();
         let if_revision = call.body.if_revision;
         let warn = |service| provider_warnings::for_service(&self.0.latest(), service);
-        let provider_warnings = service.as_ref().map(warn).unwrap_or_default();
+        let mut provider_warnings = service.as_ref().map(warn).unwrap_or_default();
+        if let Ok(service) = &service {
+            provider_warnings.extend(share_warnings::for_service(&self.0, service));
+        }
         let lacks_provider = service.as_ref().is_ok_and(|it| lacks_provider(&self.0.latest(), it));
         if call.body.validate_only {
             let service = service?;

@@ -10,6 +10,7 @@ pub mod history;
 pub mod impact;
 pub mod invariant;
 pub mod muting;
+pub mod output_limits;
 pub mod policy_replay;
 pub mod run_progress;
 pub mod steering_windows;

@@ -6,12 +6,13 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use holdfast_failover::placement::PlaceRequest;
+use holdfast_failover::placement::{PlaceRequest, PoolLayout};
 use holdfast_ops::resource::{Period, PlanStep, StepType, Ungraceful};
 use holdfast_types::id::{ResourceName, ServiceId};
 
 use super::gates::{enough, lag_limit};
 use super::tasks::is_ungraceful;
+use crate::analysis::output_limits::partial_shift_warning;
 use crate::log::command::{Actor, Rejection};
 use crate::recovery::run::{DryRun, DryStep, PlanRun, RunOf, RunRequest, RunTarget};
 use crate::{ServiceState, State};
@@ -91,6 +92,13 @@ impl State {
         }
         if takers.len() > MOST_NAMED {
             named.push(format!("and {} more services", takers.len() - MOST_NAMED));
+        }
+        // This is no `problem`: it does not hold a run, and must not keep a drill from starting.
+        if step.shares.iter().chain(&step.share).any(|share| *share < PoolLayout::WHOLE) {
+            let services = takers.iter().filter_map(|(id, _)| self.data.services.get(*id));
+            let warnings =
+                services.filter_map(|it| partial_shift_warning(&self.data.resources, &it.spec));
+            named.extend(warnings.take(MOST_NAMED).map(|text| format!("warning: {text}")));
         }
         dry.would = named.join("; ");
         dry

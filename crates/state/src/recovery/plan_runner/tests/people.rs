@@ -206,6 +206,26 @@ fn a_dry_run_says_what_each_step_would_do_now() {
 }
 
 #[test]
+fn a_dry_run_warns_about_a_share_that_the_provider_cannot_express() {
+    let mut service = declared("db");
+    service.dns.external = true;
+    service.dns.name = named("db.example.org");
+    let mut site = Site::with([service].into());
+    let steps =
+        json!([{ "type": "ramp", "shares": [25, 100], "every": "1s" }, { "type": "switch" }]);
+    site.plan("away", json!({ "services": ["db"], "steps": steps }));
+    for (weighted, is_lost) in [(json!([]), true), (json!(["db.example.org"]), false)] {
+        let provider = json!({ "type": "route53", "zone": "example.org", "zone_id": "Z1",
+            "role": "web-identity", "weighted": weighted });
+        site.declare(ResourceKind::DnsProvider, "aws", provider).expect("possible");
+        let dry = site.state.dry_run(&request(RunOf::Plan(named("away")))).expect("possible");
+        let warned = dry.steps.iter().map(|step| step.would.contains("aws cannot express"));
+        assert!(warned.eq([is_lost, false]), "{dry:?}");
+        assert_eq!(dry.steps[0].problem, None);
+    }
+}
+
+#[test]
 fn a_dry_run_on_a_copy_knows_the_orders_and_the_rules() {
     let mut site = Site::new();
     site.plan("away", json!({ "services": ["db"], "steps": [{ "type": "drain" }] }));
