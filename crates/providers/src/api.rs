@@ -13,16 +13,18 @@ use std::time::Duration;
 use async_trait::async_trait;
 use holdfast_notify::{Courier, Delivery};
 use holdfast_ops::resource::{DnsProvider, DnsProviderType};
+use holdfast_types::DnsName;
 use holdfast_types::seam::Clock;
+use serde::{Deserialize, Serialize};
 
-use crate::records::{Change, Record};
+use crate::records::{Change, Kind, Record};
 
 /// Most records of a zone.
 pub(crate) const MOST_RECORDS: usize = 200_000;
 
-/// One zone at a provider. Each method makes one request, and may be dropped at any moment.
+/// One zone at a provider. Each call counts as one request, and may be dropped at any moment.
 ///
-/// A `list` and a `write` may be in progress together.
+/// Several calls may be in progress together.
 #[async_trait]
 pub trait Provider: Send + Sync {
     /// Returns how much the API tolerates.
@@ -31,6 +33,14 @@ pub trait Provider: Send + Sync {
     /// Returns a page of the zone's records; an empty cursor asks for the first.
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure>;
 
+    /// Returns the records at the first name, and at as many of the following as one request shows.
+    ///
+    /// `names` is the fence, a name, its marker, or a name and its marker.
+    async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure>;
+
+    /// Checks that these sets may be written, without changing them. A rejection is a denial.
+    async fn check_permissions(&self, sets: &[(DnsName, Kind)]) -> Result<(), Failure>;
+
     /// Applies all changes or none, and fills in the handles of the new records.
     ///
     /// It must fail unless the first change, the fence, finds its former value.
@@ -38,15 +48,19 @@ pub trait Provider: Send + Sync {
 }
 
 /// The query parameters of a page.
-pub(crate) type Cursor = Vec<(&'static str, String)>;
+pub(crate) type Cursor = Vec<(String, String)>;
 
 /// How much an API tolerates.
 #[derive(Debug, Clone, Copy)]
 pub struct Limits {
-    /// The least time between two requests.
+    /// The least average time between two requests.
     pub(crate) gap: Duration,
     /// Most old and new records in one write.
     pub(crate) records: usize,
+    /// Number of records that a scan reads at the cost of one lookup.
+    pub(crate) page: usize,
+    /// Number of lookups that a name and its marker usually take.
+    pub(crate) lookups_per_name: usize,
     /// `true` if pages start at an offset, so that a deletion makes a listing skip a record.
     pub(crate) pages_by_offset: bool,
     /// `true` if a write can require that a set is absent, so that a new name needs no scan.
@@ -61,25 +75,46 @@ pub struct Page {
     pub(crate) next: Cursor,
 }
 
+/// The result of a lookup.
+#[derive(Debug)]
+pub struct Found {
+    /// Records at names that were not asked for are ignored.
+    pub(crate) records: Vec<Record>,
+    /// Number of leading names whose records are complete; at least one.
+    pub(crate) names: usize,
+}
+
 /// Why a request did not succeed.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Failure {
     pub(crate) kind: FailureKind,
     /// The cause and the next step, without a secret.
     pub(crate) why: String,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum FailureKind {
     /// The provider wants no request for at least this long.
     Throttled(Duration),
-    /// Anything else. A write may have been applied or may still be, and one name may be the cause.
+    /// There was no usable response. A write may have been applied, or may still be.
+    Unavailable,
+    /// Like `Unavailable`, after the whole time limit.
+    TimedOut,
+    /// The request was rejected, and has changed nothing.
     Failed,
 }
 
 impl Failure {
     pub(crate) fn failed(why: impl Into<String>) -> Self {
         Self { kind: FailureKind::Failed, why: why.into() }
+    }
+
+    pub(crate) fn unavailable(why: impl Into<String>) -> Self {
+        Self { kind: FailureKind::Unavailable, why: why.into() }
+    }
+
+    pub(crate) fn is_rejection(&self) -> bool {
+        self.kind == FailureKind::Failed
     }
 
     pub(crate) fn too_many_records() -> Self {
@@ -91,7 +126,7 @@ impl Failure {
 
 impl From<Delivery> for Failure {
     fn from(delivery: Delivery) -> Self {
-        Self::failed(delivery.into_reason())
+        Self::unavailable(delivery.into_reason())
     }
 }
 

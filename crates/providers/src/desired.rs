@@ -16,6 +16,7 @@ use holdfast_types::spec::{Address, Policy, RecordData, Service};
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 
 pub(crate) use self::layout::Layout;
+use crate::delivery::Decisions;
 use crate::hold::Hold;
 use crate::records::{Kind, RecordSet, Sets, Zone};
 
@@ -71,6 +72,7 @@ pub struct Desired {
     pub(crate) services: SharedMap<ServiceId, Arc<ServiceStatus>>,
     /// The start of the restore's pause under which `names` were derived.
     pub(crate) restored_at: Option<Timestamp>,
+    pub(crate) decisions: Decisions,
 }
 
 impl Desired {

@@ -5,7 +5,8 @@
 //!                                               └─▶ Status
 //! ```
 //!
-//! The caller runs one reconciler for each `DnsProvider`, on the leader.
+//! The caller runs one reconciler for each `DnsProvider`, on the leader. A [`Router`] sends its
+//! requests through another agent if the leader cannot use the provider.
 //!
 //! Invariants:
 //!
@@ -16,15 +17,19 @@
 //! - No status or log shows a secret.
 
 mod api;
+mod delivery;
 mod desired;
 mod hold;
 mod ownership;
 mod plan;
 mod reconciler;
 mod records;
+mod relay;
 mod status;
 
 pub use api::{Connections, Provider, connect};
+pub use delivery::Outcomes;
 pub use desired::{Desired, Position};
 pub use reconciler::reconcile;
+pub use relay::{Relays, Router, serve_relayed};
 pub use status::{NameState, NameStatus, Status};

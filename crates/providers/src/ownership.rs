@@ -63,8 +63,12 @@ impl Owner {
 
     /// Returns the names that have a marker of any owner.
     pub(crate) fn marked(zone: &Zone) -> impl Iterator<Item = DnsName> {
-        let markers = zone.names().filter(|name| name.as_str().starts_with("_holdfast."));
-        markers.filter_map(DnsName::parent)
+        zone.names().filter_map(Self::marked_by)
+    }
+
+    /// Returns the name that a marker belongs to; `None` if this is not the name of a marker.
+    pub(crate) fn marked_by(marker: &DnsName) -> Option<DnsName> {
+        if marker.as_str().starts_with("_holdfast.") { marker.parent() } else { None }
     }
 
     /// Returns the change that creates a marker.

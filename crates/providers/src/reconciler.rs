@@ -1,34 +1,41 @@
-//! The loop that keeps one provider in sync: one write at a time, always for the newest decision.
+//! The loop that keeps one provider in sync with the newest decision.
 //!
-//! One read may be in progress beside it, so that neither waits for the other.
+//! At most two requests are in progress. One is a write, or a lookup that prepares a write. The
+//! other is background work: a page of a scan, or a permission check.
+//!
+//! Only this file does I/O. [`schedule`] chooses each request, and [`results`] processes its result.
 
+mod backlog;
+mod mirror;
+mod pace;
+mod permissions;
+mod report;
+mod results;
 mod schedule;
 #[cfg(test)]
 mod tests;
 
 use std::convert::Infallible;
 use std::future::pending;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use holdfast_dns::beside_other_tasks;
 use holdfast_ops::resource::DnsProvider;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use self::schedule::{Schedule, Step};
-use crate::api::{Failure, Page, Provider};
+use crate::api::{Failure, FailureKind, Page, Provider};
 use crate::desired::Desired;
 use crate::ownership::Owner;
 use crate::status::Status;
 
-/// Time limit of a write.
-const WRITE_LIMIT: Duration = Duration::from_secs(10);
+/// Time limit of every request but a page.
+const REQUEST_LIMIT: Duration = Duration::from_secs(10);
 /// Time limit of one page of a listing, which may be a whole zone transfer.
-const READ_LIMIT: Duration = Duration::from_secs(30);
-
-/// The request for a page.
-type Read<'a> = Pin<Box<dyn Future<Output = Result<Page, Failure>> + Send + 'a>>;
+const PAGE_LIMIT: Duration = Duration::from_secs(30);
 
 /// Keeps a provider in sync until the future is dropped, which is safe at any moment.
 ///
@@ -42,61 +49,94 @@ pub async fn reconcile(
     status: &watch::Sender<Status>,
 ) -> Result<Infallible, String> {
     let mut schedule = Schedule::new(spec, Owner::new(spec, cluster)?, provider.limits());
-    let mut read: Option<Read<'_>> = None;
+    let mut background = Background::Idle;
     loop {
         let newest = desired.borrow_and_update().clone();
-        schedule.follow(newest);
-        let step = schedule.next(Instant::now());
-        status.send_replace(schedule.status());
-        let mut page = None;
+        let step = beside_other_tasks(|| {
+            schedule.follow(newest);
+            match background.take_result() {
+                Some(Finished::Page(result)) => schedule.listed(result),
+                Some(Finished::Check(result)) => schedule.checked(result),
+                None => {}
+            }
+            let step = schedule.next(Instant::now(), matches!(background, Background::Idle));
+            status.send_replace(schedule.status());
+            step
+        });
         match step {
             Step::Wait(until) => tokio::select! {
                 () = sleep_until(until) => {}
-                () = changed(&mut desired) => {}
-                result = finish(&mut read) => page = Some(result),
+                Ok(()) = desired.changed() => {}
+                () = background.finish() => {}
             },
+            Step::Lookup(names) => {
+                let result = background.beside(provider.lookup(&names)).await;
+                beside_other_tasks(|| schedule.looked_up(&names, result));
+            }
             Step::Write(mut batch) => {
-                let result = {
-                    let mut write = pin!(within(WRITE_LIMIT, provider.write(&mut batch.changes)));
-                    tokio::select! {
-                        result = &mut write => result,
-                        result = finish(&mut read) => {
-                            // The page may show this write, so it waits for the outcome.
-                            page = Some(result);
-                            write.await
-                        }
-                    }
-                };
+                let result = background.beside(provider.write(&mut batch.changes)).await;
                 schedule.written(batch, result);
             }
-            Step::Read(cursor) => read = Some(Box::pin(within(READ_LIMIT, provider.list(cursor)))),
-        }
-        if !schedule.awaits_page() {
-            read = None;
-        } else if let Some(result) = page {
-            beside_other_tasks(|| schedule.read(result));
+            Step::List(cursor) => {
+                background = Background::Running(Box::pin(async move {
+                    Finished::Page(within(PAGE_LIMIT, provider.list(cursor)).await)
+                }));
+            }
+            Step::Check(sets) => {
+                background = Background::Running(Box::pin(async move {
+                    Finished::Check(within(REQUEST_LIMIT, provider.check_permissions(&sets)).await)
+                }));
+            }
         }
     }
 }
 
-/// Waits for the read in progress, or forever if there is none. Cancel safe.
-async fn finish(read: &mut Option<Read<'_>>) -> Result<Page, Failure> {
-    let Some(request) = read.as_mut() else { return pending().await };
-    let result = request.await;
-    *read = None;
-    result
+/// The request for which no write waits.
+enum Background<'a> {
+    Idle,
+    Running(BoxFuture<'a, Finished>),
+    Finished(Finished),
 }
 
-async fn changed(desired: &mut watch::Receiver<Desired>) {
-    if desired.changed().await.is_err() {
-        pending::<()>().await;
+enum Finished {
+    Page(Result<Page, Failure>),
+    Check(Result<(), Failure>),
+}
+
+impl Background<'_> {
+    /// Waits for the request in progress, or forever if there is none. Cancel safe.
+    async fn finish(&mut self) {
+        let Self::Running(request) = self else { return pending().await };
+        let result = request.await;
+        *self = Self::Finished(result);
+    }
+
+    /// Runs another request. A page may show its effect, so a page that arrives first is kept.
+    async fn beside<T>(&mut self, other: BoxFuture<'_, Result<T, Failure>>) -> Result<T, Failure> {
+        let mut other = pin!(within(REQUEST_LIMIT, other));
+        tokio::select! {
+            result = &mut other => result,
+            () = self.finish() => other.await,
+        }
+    }
+
+    fn take_result(&mut self) -> Option<Finished> {
+        match std::mem::replace(self, Self::Idle) {
+            Self::Finished(result) => Some(result),
+            unfinished => {
+                *self = unfinished;
+                None
+            }
+        }
     }
 }
 
 async fn within<T>(
     limit: Duration,
-    request: impl Future<Output = Result<T, Failure>>,
+    request: BoxFuture<'_, Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    let late = || Failure::failed(format!("it did not respond within {limit:?}"));
-    timeout(limit, request).await.unwrap_or_else(|_| Err(late()))
+    timeout(limit, request).await.unwrap_or_else(|_| {
+        let why = format!("it did not respond within {limit:?}; check its status and the network");
+        Err(Failure { kind: FailureKind::TimedOut, why })
+    })
 }

@@ -14,7 +14,7 @@ const ALIAS_TTL: u32 = 60;
 
 /// Type of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) enum Kind {
+pub enum Kind {
     A,
     Aaaa,
     Cname,
@@ -181,7 +181,7 @@ impl RecordSet {
     }
 
     /// Returns `true` if both sets have the same values with the same weights.
-    fn has_same_targets(&self, other: &Self) -> bool {
+    pub(crate) fn has_same_targets(&self, other: &Self) -> bool {
         self.values.keys().eq(other.values.keys())
             && self.routes.iter().map(Route::share).eq(other.routes.iter().map(Route::share))
     }

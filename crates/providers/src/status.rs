@@ -5,6 +5,8 @@ use std::time::Duration;
 use holdfast_types::DnsName;
 use tokio::time::Instant;
 
+use crate::delivery::Outcomes;
+
 /// State of one name at a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameState {
@@ -74,6 +76,8 @@ pub struct Status {
     pub drift: u64,
     /// Names that are out of sync, then orphaned ones, then those with a note; at most [`Status::MOST_NAMES`].
     pub names: Vec<NameStatus>,
+    /// What the provider has accepted, for the replicated state.
+    pub outcomes: Outcomes,
 }
 
 impl Status {

@@ -76,8 +76,11 @@ pub(super) fn failure(
 ) -> Failure {
     let status = answer.status;
     let is_throttled = is_throttled || status == 429;
-    let kind =
-        if is_throttled { FailureKind::Throttled(answer.pause) } else { FailureKind::Failed };
+    let kind = match status {
+        _ if is_throttled => FailureKind::Throttled(answer.pause),
+        300..=499 if status != 408 => FailureKind::Failed,
+        _ => FailureKind::Unavailable,
+    };
     let next = match status {
         _ if is_throttled => "if this lasts, check what else uses the account's rate limit",
         401 | 403 => "check the credentials and their permissions",
@@ -91,5 +94,5 @@ pub(super) fn failure(
 
 /// The failure for a successful response that cannot be read.
 pub(super) fn unreadable(api: &str) -> Failure {
-    Failure::failed(format!("its response is not one of the {api} API; check `url`"))
+    Failure::unavailable(format!("its response is not one of the {api} API; check `url`"))
 }

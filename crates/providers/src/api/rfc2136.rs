@@ -1,16 +1,23 @@
 //! Dynamic updates (RFC 2136) over TCP, with prerequisites as the compare-and-swap.
 //!
-//! The zone is read by AXFR, because queries cannot tell a record from a wildcard's.
+//! A scan is a zone transfer, and a lookup is a few signed queries. A query cannot tell a record
+//! from a wildcard's, but no wildcard applies to a name that has a marker below it.
 //!
 //! A server ignores a CNAME beside other records, yet accepts the rest of the update. No prerequisite
 //! can exclude every other type, so each new CNAME is also confirmed afterwards.
+//!
+//! Knot counts the DNSSEC records of the replaced addresses as such other records. In a signed zone,
+//! the update therefore deletes the whole name, if DNSSEC shows that it has nothing but addresses.
+
+mod response;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use data_encoding::BASE64;
-use hickory_proto::op::{Message, OpCode, Query, ResponseCode};
+use futures_util::future::try_join_all;
+use hickory_proto::op::{Edns, Message, OpCode, Query, ResponseCode};
 use hickory_proto::rr::rdata::{CNAME, TXT};
 use hickory_proto::rr::{self, DNSClass, Name, RData, RecordType};
 use holdfast_dns::{TsigClient, TsigResponse, wire_name};
@@ -21,8 +28,10 @@ use holdfast_types::seam::Clock;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use super::{Connections, Cursor, Failure, Limits, MOST_RECORDS, Page, Provider};
-use crate::records::{Change, Kind, Record};
+use self::response::Response;
+use super::{Connections, Cursor, Failure, Found, Limits, MOST_RECORDS, Page, Provider};
+use crate::ownership::stamp;
+use crate::records::{Change, Kind};
 
 const CHECK_KEY: &str = "check `zone`, `key_name`, `algorithm` and `secret`";
 /// The types that most often keep a CNAME from being created.
@@ -36,6 +45,12 @@ const RIVALS: [RecordType; 8] = [
     RecordType::CAA,
     RecordType::HTTPS,
 ];
+
+/// The types of a signed name that has only addresses.
+const SIGNED_ADDRESSES: [RecordType; 4] =
+    [RecordType::A, RecordType::AAAA, RecordType::RRSIG, RecordType::NSEC];
+/// Most queries that are in progress together.
+const MAX_QUERIES: usize = 8;
 
 pub(super) struct Rfc2136 {
     courier: Courier,
@@ -72,8 +87,8 @@ impl Rfc2136 {
         self.clock.now().0 / 1000
     }
 
-    async fn send(&self, mut message: Message, kind: RecordType) -> Result<Exchange, Failure> {
-        message.add_query(Query::query(self.zone.clone(), kind));
+    async fn send(&self, mut message: Message, query: Query) -> Result<Exchange, Failure> {
+        message.add_query(query);
         let too_large = || Failure::failed("the update does not fit into a DNS message");
         let mut bytes = message.to_vec().map_err(|_| too_large())?;
         let is_truncated = bytes[2] & 0b10 != 0;
@@ -87,52 +102,122 @@ impl Rfc2136 {
 
     async fn update(&self, mut update: Message) -> Result<(), Failure> {
         update.metadata.op_code = OpCode::Update;
-        let mut exchange = self.send(update, RecordType::SOA).await?;
-        self.receive(&mut exchange, |_| true).await.map(drop)
+        let zone = Query::query(self.zone.clone(), RecordType::SOA);
+        let mut exchange = self.send(update, zone).await?;
+        succeeded(self.receive(&mut exchange, |_| true).await?.code)
     }
 
-    /// Checks the new CNAMEs of an accepted update, and restores the addresses of ignored ones.
-    async fn confirm(&self, changes: &[Change]) -> Result<(), Failure> {
-        let mut check = Message::query();
-        for change in changes.iter().filter(|it| creates_cname(it)) {
-            let name = wire_name(&change.name);
-            check.answers.extend(name.map(|it| whole_set(it, RecordType::CNAME, DNSClass::ANY)));
+    /// Asks for a set, with the DNSSEC records.
+    async fn query(&self, name: &DnsName, kind: RecordType) -> Result<Response, Failure> {
+        let mut edns = Edns::new();
+        edns.set_dnssec_ok(true);
+        let mut message = Message::query();
+        message.set_edns(edns);
+        let mut exchange = self.send(message, Query::query(encode_name(name)?, kind)).await?;
+        let response = self.receive(&mut exchange, |_| true).await?;
+        // After a CNAME, the code is about its target.
+        if response.code != ResponseCode::NXDomain && response.records.is_empty() {
+            succeeded(response.code)?;
         }
-        if check.answers.is_empty() {
-            return Ok(());
+        if !response.is_authoritative {
+            let why = format!("it is not authoritative for {name}; check `server` and `zone`");
+            return Err(Failure::failed(why));
         }
-        let Err(Failure { why, .. }) = self.update(check).await else { return Ok(()) };
-        for change in changes.iter().filter(|it| creates_cname(it)) {
-            let undo = encode(&undo(changes, &change.name))?;
-            // Its prerequisites fail where the CNAME exists.
-            if self.update(undo).await.is_ok() {
-                tracing::warn!(name = %change.name, "a DNS provider ignored a CNAME");
+        Ok(response)
+    }
+
+    /// Returns the signed names that get a CNAME, and have nothing but addresses.
+    async fn names_to_clear(&self, changes: &[Change]) -> Result<Vec<DnsName>, Failure> {
+        let loses_a_set = |name: &&DnsName| {
+            changes.iter().any(|change| change.name == **name && change.before.is_some())
+        };
+        let names: Vec<_> = new_cnames(changes).into_iter().filter(loses_a_set).collect();
+        let mut cleared = Vec::new();
+        for chunk in names.chunks(MAX_QUERIES) {
+            let queries: Vec<_> =
+                chunk.iter().map(|it| self.query(it, RecordType::CNAME)).collect();
+            let responses = match try_join_all(queries).await {
+                Ok(responses) if responses.iter().any(|it| !it.proofs.is_empty()) => responses,
+                Err(failure) if !failure.is_rejection() => return Err(failure),
+                // The zone is unsigned, or the server refuses queries.
+                _ => break,
+            };
+            for (name, response) in chunk.iter().zip(responses) {
+                if let [types] = &response.proofs[..]
+                    && types.iter().all(|kind| SIGNED_ADDRESSES.contains(kind))
+                {
+                    cleared.push((*name).clone());
+                }
             }
         }
-        Err(Failure::failed(format!("a new CNAME could not be confirmed: {why}")))
+        Ok(cleared)
+    }
+
+    /// Succeeds if each of these names has a CNAME.
+    async fn require_cnames(&self, names: &[&DnsName]) -> Result<(), Failure> {
+        let mut check = Message::query();
+        for name in names {
+            check.add_answer(whole_set(encode_name(name)?, RecordType::CNAME, DNSClass::ANY));
+        }
+        self.update(check).await
+    }
+
+    /// Checks the new CNAMEs of an accepted update. An ignored one is sent once more, now that the
+    /// addresses are gone. If it is ignored again, the addresses are restored.
+    async fn confirm(&self, changes: &[Change]) -> Result<(), Failure> {
+        let names = new_cnames(changes);
+        if names.is_empty() || self.require_cnames(&names).await.is_ok() {
+            return Ok(());
+        }
+        let mut result = Ok(());
+        for name in names {
+            // The prerequisites of both updates fail where the CNAME exists.
+            let again = encode(&redo(changes, name))?;
+            drop(self.update(again).await);
+            let Err(failure) = self.require_cnames(&[name]).await else { continue };
+            let restore = encode(&undo(changes, name))?;
+            let why = match self.update(restore).await {
+                Ok(()) => format!(
+                    "it ignored the CNAME of {name}, which may have records of other types; set \
+                     `dns.flatten: true` in the service"
+                ),
+                Err(_) => format!("the CNAME of {name} could not be confirmed: {}", failure.why),
+            };
+            result = Err(Failure::unavailable(why));
+        }
+        result
     }
 
     /// Returns the next message of a response, if its signature is valid.
     async fn receive(
         &self,
         exchange: &mut Exchange,
-        is_last: impl FnOnce(&Message) -> bool,
-    ) -> Result<Message, Failure> {
+        is_last: impl FnOnce(&Response) -> bool,
+    ) -> Result<Response, Failure> {
         let length = exchange.stream.read_u16().await.map_err(|error| broken(&error))?;
         let mut bytes = vec![0; length.into()];
         exchange.stream.read_exact(&mut bytes).await.map_err(|error| broken(&error))?;
-        let unreadable = |error| Failure::failed(format!("its response is malformed: {error}"));
-        let message = Message::from_vec(&bytes).map_err(unreadable)?;
-        let code = message.metadata.response_code;
-        let is_last = code != ResponseCode::NoError || is_last(&message);
+        let response = Response::parse(&bytes).map_err(|error| {
+            Failure::unavailable(format!("its response is malformed: {error}; check `server`"))
+        })?;
+        let code = response.code;
+        let is_last = code != ResponseCode::NoError || is_last(&response);
         exchange
             .response
             .verify(&bytes, is_last, self.seconds())
-            .map_err(|why| Failure::failed(format!("{why} (response: {code}); {CHECK_KEY}")))?;
-        match code {
-            ResponseCode::NoError => Ok(message),
-            _ => Err(Failure::failed(explain(code))),
-        }
+            .map_err(|why| failure(code, format!("{why} (response: {code}); {CHECK_KEY}")))?;
+        Ok(response)
+    }
+}
+
+fn succeeded(code: ResponseCode) -> Result<(), Failure> {
+    if code == ResponseCode::NoError { Ok(()) } else { Err(failure(code, explain(code))) }
+}
+
+fn failure(code: ResponseCode, why: String) -> Failure {
+    match code {
+        ResponseCode::NoError | ResponseCode::ServFail => Failure::unavailable(why),
+        _ => Failure::failed(why),
     }
 }
 
@@ -149,8 +234,8 @@ fn explain(code: ResponseCode) -> String {
             "check that `zone` is the apex of a zone on `server`, and that the key may use it"
         }
         ResponseCode::Refused => {
-            "see its log; it may forbid the name (BIND's check-names forbids underscores), or the \
-             key may lack permission to transfer the zone and update A, AAAA, CNAME and TXT records"
+            "check that the key may transfer the zone and update A, AAAA, CNAME and TXT records; \
+             the server may also forbid the name, as BIND does for underscores"
         }
         _ => "see its log",
     };
@@ -158,23 +243,11 @@ fn explain(code: ResponseCode) -> String {
 }
 
 fn broken(error: &std::io::Error) -> Failure {
-    Failure::failed(format!("the connection broke: {error}; check `server`"))
+    Failure::unavailable(format!("the connection broke: {error}; check `server`"))
 }
 
-/// Converts a transferred record; `None` for DNSSEC records, which may be beside a CNAME.
-fn record_of(record: &rr::Record) -> Option<Record> {
-    let (kind, value) = match &record.data {
-        RData::A(ip) => (Kind::A, ip.to_string()),
-        RData::AAAA(ip) => (Kind::Aaaa, ip.to_string()),
-        RData::CNAME(target) => (Kind::Cname, target.0.to_ascii()),
-        RData::TXT(text) => (Kind::Txt, text.to_string()),
-        RData::NS(_) => (Kind::Ns, String::new()),
-        _ if record.record_type() == RecordType::DNAME => (Kind::Dname, String::new()),
-        _ if matches!(record.record_type(), RecordType::RRSIG | RecordType::NSEC) => return None,
-        _ => (Kind::Other, String::new()),
-    };
-    let name = DnsName::of_labels(record.name.len(), record.name.iter());
-    Some(Record { name, kind, ttl: record.ttl, value, handle: String::new(), feature: None })
+fn encode_name(name: &DnsName) -> Result<Name, Failure> {
+    wire_name(name).ok_or_else(|| Failure::failed(format!("cannot encode the name {name}")))
 }
 
 fn data_of(kind: Kind, value: &str) -> Option<RData> {
@@ -191,13 +264,27 @@ fn creates_cname(change: &Change) -> bool {
     change.kind == Kind::Cname && change.before.is_none() && change.after.is_some()
 }
 
+fn new_cnames(changes: &[Change]) -> Vec<&DnsName> {
+    changes.iter().filter(|change| creates_cname(change)).map(|change| &change.name).collect()
+}
+
+/// Returns the change that requires the fence to be as these changes left it.
+fn same_fence(changes: &[Change]) -> Option<Change> {
+    changes.first().map(|fence| Change { before: fence.after.clone(), ..fence.clone() })
+}
+
+/// Returns the changes that create a name's CNAME, if it has none and the fence is the same.
+fn redo(changes: &[Change], name: &DnsName) -> Vec<Change> {
+    let cname = changes.iter().find(|change| change.name == *name && creates_cname(change));
+    same_fence(changes).into_iter().chain(cname.cloned()).collect()
+}
+
 /// Returns the changes that restore a name's addresses, if it has no CNAME and the fence is the same.
 fn undo(changes: &[Change], name: &DnsName) -> Vec<Change> {
-    let fence = changes.first().map(|it| Change { before: it.after.clone(), ..it.clone() });
     let at_name = changes.iter().filter(|it| it.name == *name);
     let restored =
         at_name.map(|it| Change { before: None, after: it.before.clone(), ..it.clone() });
-    fence.into_iter().chain(restored).collect()
+    same_fence(changes).into_iter().chain(restored).collect()
 }
 
 fn whole_set(name: Name, kind: RecordType, class: DNSClass) -> rr::Record {
@@ -214,6 +301,27 @@ fn encode(changes: &[Change]) -> Result<Message, Failure> {
             .ok_or_else(|| Failure::failed(format!("cannot encode: {change}")))?;
     }
     Ok(update)
+}
+
+/// Like [`encode`], and first deletes every set at these names.
+fn encode_clearing(changes: &[Change], names: &[DnsName]) -> Result<Message, Failure> {
+    let mut update = encode(changes)?;
+    for name in names {
+        update.authorities.insert(0, whole_set(encode_name(name)?, RecordType::ANY, DNSClass::ANY));
+    }
+    Ok(update)
+}
+
+/// Returns the deletion of a record that no service has, which needs the permission for its type.
+fn harmless_deletion(name: &DnsName, kind: Kind) -> Option<rr::Record> {
+    let value = match kind {
+        Kind::A => "255.255.255.254",
+        Kind::Aaaa => "100::ffff:ffff:ffff:fffe",
+        _ => "permission-check.holdfast.invalid",
+    };
+    let mut record = rr::Record::from_rdata(wire_name(name)?, 0, data_of(kind, value)?);
+    record.dns_class = DNSClass::NONE;
+    Some(record)
 }
 
 /// Makes a new CNAME depend on the absence of the rivals that the update does not delete.
@@ -259,23 +367,24 @@ impl Provider for Rfc2136 {
         Limits {
             gap: Duration::from_millis(50),
             records: 100,
+            page: 1000,
+            lookups_per_name: 1,
             pages_by_offset: false,
             checks_absence: true,
         }
     }
 
     async fn list(&self, _: Cursor) -> Result<Page, Failure> {
-        let mut exchange = self.send(Message::query(), RecordType::AXFR).await?;
-        let (mut records, mut soas) = (Vec::new(), 0);
+        let transfer = Query::query(self.zone.clone(), RecordType::AXFR);
+        let mut exchange = self.send(Message::query(), transfer).await?;
+        let mut records = Vec::new();
+        let mut soas = 0;
         // A transfer starts and ends with the SOA.
         while soas < 2 {
-            let is_last = |message: &Message| {
-                let is_soa = |record: &&rr::Record| record.record_type() == RecordType::SOA;
-                soas += message.answers.iter().filter(is_soa).count();
-                soas >= 2
-            };
-            let message = self.receive(&mut exchange, is_last).await?;
-            records.extend(message.answers.iter().filter_map(record_of));
+            let response = self.receive(&mut exchange, |next| soas + next.soas >= 2).await?;
+            succeeded(response.code)?;
+            soas += response.soas;
+            records.extend(response.records);
             if records.len() > MOST_RECORDS {
                 return Err(Failure::too_many_records());
             }
@@ -283,9 +392,42 @@ impl Provider for Rfc2136 {
         Ok(Page { records, next: Vec::new() })
     }
 
+    async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure> {
+        let mut queries = Vec::new();
+        for name in names {
+            queries.push(self.query(name, RecordType::TXT));
+            if !name.as_str().starts_with("_holdfast") {
+                // Any of these shows a CNAME. MX is the type that most often rules one out.
+                let kinds = [RecordType::A, RecordType::AAAA, RecordType::MX];
+                queries.extend(kinds.map(|kind| self.query(name, kind)));
+            }
+        }
+        let responses = try_join_all(queries).await?;
+        let mut records: Vec<_> = responses.into_iter().flat_map(|it| it.records).collect();
+        // A wildcard may answer for a fence that does not exist.
+        records
+            .retain(|it| !it.name.as_str().starts_with("_holdfast-") || stamp(&it.value).is_some());
+        Ok(Found { records, names: names.len() })
+    }
+
+    async fn check_permissions(&self, sets: &[(DnsName, Kind)]) -> Result<(), Failure> {
+        let mut update = Message::query();
+        let deletions = sets.iter().filter_map(|(name, kind)| harmless_deletion(name, *kind));
+        update.authorities.extend(deletions);
+        self.update(update).await
+    }
+
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
-        let update = encode(changes)?;
-        self.update(update).await?;
+        let cleared = self.names_to_clear(changes).await?;
+        let update = encode_clearing(changes, &cleared)?;
+        match self.update(update).await {
+            // The key may be limited to certain types.
+            Err(failure) if failure.is_rejection() && !cleared.is_empty() => {
+                let update = encode(changes)?;
+                self.update(update).await?;
+            }
+            result => result?,
+        }
         self.confirm(changes).await
     }
 }
@@ -315,6 +457,15 @@ mod tests {
         let absent = update.answers.iter().filter(|it| it.dns_class == DNSClass::NONE);
         let absent: Vec<_> = absent.map(|it| it.record_type().to_string()).collect();
         assert_eq!(absent, ["CNAME", "AAAA", "TXT", "MX", "NS", "SRV", "CAA", "HTTPS"]);
+    }
+
+    #[test]
+    fn a_signed_name_is_cleared_in_the_update_that_creates_its_cname() {
+        let changes = to_cname();
+        let update = encode_clearing(&changes, &[changes[2].name.clone()]).expect("encodable");
+        let types: Vec<_> =
+            update.authorities.iter().map(|it| it.record_type().to_string()).collect();
+        assert_eq!(types, ["ANY", "TXT", "TXT", "A", "CNAME"]);
     }
 
     #[test]

@@ -1,6 +1,9 @@
 //! The reconciler against a provider in memory, in paused time.
 
+mod degraded;
+mod deliveries;
 mod memory;
+mod relays;
 
 use std::sync::Arc;
 
@@ -12,10 +15,10 @@ use tokio::time::sleep;
 
 use self::memory::{Fault, GAP, Memory};
 use super::*;
-use crate::desired::{Position, Target};
+use crate::desired::{Forms, Position, Target};
 use crate::hold::Hold;
 use crate::ownership::stamp;
-use crate::records::{Kind, RecordSet};
+use crate::records::{Feature, Kind, RecordSet};
 use crate::status::NameState;
 
 const EU: &str = "192.0.2.1";
@@ -38,9 +41,27 @@ fn address(memory: &Memory, label: &str) -> String {
 fn decide(desired: &mut Desired, label: &str, value: &str) {
     let kind = if value.ends_with(".test") { Kind::Cname } else { Kind::A };
     let sets = [(kind, RecordSet::new(30, [value.to_owned()]))].into();
-    let target = Target::Records { sets, note: String::new(), hold: None };
+    let target = Target::Records { sets, note: String::new(), hold: None, forms: Forms::default() };
     desired.names.insert(name(label), Arc::new(target));
     desired.position.index += 1;
+}
+
+fn spec(keys: &Value) -> DnsProvider {
+    let mut written = json!({ "type": "route53", "zone": "example.test" });
+    for (key, value) in keys.as_object().expect("keys") {
+        written[key] = value.clone();
+    }
+    serde_json::from_value(written).expect("readable")
+}
+
+/// Waits until a name has this address, and returns how long that took.
+async fn time_until(memory: &Memory, label: &str, value: &str) -> Duration {
+    let start = Instant::now();
+    while address(memory, label) != value {
+        assert!(start.elapsed() < Duration::from_secs(600), "{label} never became {value}");
+        sleep(Duration::from_millis(50)).await;
+    }
+    start.elapsed()
 }
 
 /// A running reconciler, which stops when it is dropped.
@@ -58,11 +79,7 @@ impl Drop for Leader {
 
 impl Leader {
     fn start(memory: &Memory, keys: &Value, desired: Desired) -> Self {
-        let mut written = json!({ "type": "route53", "zone": "example.test" });
-        for (key, value) in keys.as_object().expect("keys") {
-            written[key] = value.clone();
-        }
-        let spec: DnsProvider = serde_json::from_value(written).expect("readable");
+        let spec = spec(keys);
         let (desired, follows) = watch::channel(desired);
         let (reports, status) = watch::channel(Status::default());
         let memory = memory.clone();
@@ -197,7 +214,7 @@ async fn foreign_records_are_conflicts_and_only_plain_addresses_can_be_adopted()
     }
     memory.lock().set(&name("child"), Kind::Ns, 300, &["ns"]);
     memory.lock().set(&name("mail"), Kind::Other, 300, &["mx"]);
-    memory.lock().records[1].feature = Some("an alias");
+    memory.lock().records[1].feature = Some(Feature::Unsupported("a health check".into()));
     let keys = json!({ "adopt": ["adopted.example.test", "alias.example.test"] });
     let labels = ["www", "adopted", "alias", "a.child", "mail"];
     let leader = Leader::settled(&memory, &keys, &labels).await;
@@ -210,7 +227,7 @@ async fn foreign_records_are_conflicts_and_only_plain_addresses_can_be_adopted()
     for (label, expected) in [
         ("www", "it has A 203.0.113.9 (TTL 300), which Holdfast does not own"),
         ("new", "it has A 203.0.113.9"),
-        ("alias", "it uses an alias"),
+        ("alias", "it uses a health check"),
         ("a.child", "child.example.test is delegated"),
         ("mail", "it has records of other types"),
     ] {
@@ -276,7 +293,8 @@ async fn an_unconfirmed_answer_creates_a_name_or_changes_a_ttl_but_moves_no_traf
     pass(1).await;
     let sets = [(Kind::A, RecordSet::new(5, [US.to_owned()]))].into();
     let hold = Some(Hold { why: "unconfirmed", dead: Default::default() });
-    let target = Arc::new(Target::Records { sets, note: String::new(), hold });
+    let target =
+        Arc::new(Target::Records { sets, note: String::new(), hold, forms: Forms::default() });
     let labels = ["shop", "adopted", "new", "same"];
     leader.desired.send_modify(|desired| {
         desired.names.extend(labels.map(|label| (name(label), target.clone())));
@@ -334,7 +352,12 @@ async fn a_deletion_between_two_pages_hides_no_record() {
     for count in [2, 1].repeat(40) {
         let values = [EU, US].into_iter().take(count).map(str::to_owned);
         let sets = [(Kind::A, RecordSet::new(30, values))].into();
-        let target = Arc::new(Target::Records { sets, note: String::new(), hold: None });
+        let target = Arc::new(Target::Records {
+            sets,
+            note: String::new(),
+            hold: None,
+            forms: Forms::default(),
+        });
         leader.desired.send_modify(|desired| drop(desired.names.insert(name("a"), target)));
         sleep(Duration::from_millis(700)).await;
     }
@@ -465,6 +488,7 @@ fn faults() -> impl Strategy<Value = Vec<Fault>> {
         3 => (0..120_u64).prop_map(Fault::Late),
         1 => (0..120_u64).prop_map(Fault::Twice),
         1 => Just(Fault::Lost),
+        2 => Just(Fault::Error),
         1 => (0..30_u64).prop_map(Fault::Throttled),
         1 => Just(Fault::Never),
     ];
@@ -511,10 +535,11 @@ async fn play(memory: &Memory, events: Vec<Event>) -> Desired {
 proptest! {
     #[test]
     fn under_any_faults_the_newest_decision_stays_and_foreign_records_are_untouched(
-        writes in faults(), reads in faults(), events in events(),
+        writes in faults(), reads in faults(), events in events(), refuses_lookups: bool,
     ) {
         let memory = Memory::default();
         memory.lock().set(&name("www"), Kind::A, 300, &[OTHER]);
+        memory.lock().refuses_lookups = refuses_lookups;
         memory.lock().write_faults = writes.into();
         memory.lock().read_faults = reads.into();
         let mut runtime = tokio::runtime::Builder::new_current_thread();

@@ -1,14 +1,17 @@
 //! A provider in memory, whose requests meet scripted faults.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use async_trait::async_trait;
 use holdfast_types::DnsName;
+use rand::Rng as _;
+use rand_chacha::ChaCha8Rng;
 use tokio::time::{Instant, sleep};
 
-use crate::api::{Cursor, Failure, FailureKind, Limits, Page, Provider};
+use crate::api::{Cursor, Failure, FailureKind, Found, Limits, Page, Provider};
 use crate::records::{Change, Kind, Record};
 
 pub(super) const GAP: Duration = Duration::from_millis(100);
@@ -27,12 +30,15 @@ pub(super) enum Fault {
     Lost,
     /// It is refused, with a pause of so many seconds.
     Throttled(u64),
+    /// It gets a server error, and has no effect.
+    Error,
     /// It is never processed.
     Never,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct State {
+    /// In the order of their names.
     pub(super) records: Vec<Record>,
     pub(super) write_faults: VecDeque<Fault>,
     pub(super) read_faults: VecDeque<Fault>,
@@ -44,6 +50,16 @@ pub(super) struct State {
     pub(super) hanging: Option<DnsName>,
     /// `true` if a write fails where it expects no set and finds one, as with RFC 2136.
     pub(super) checks_absence: bool,
+    /// A name whose changes are dropped from a write, which then reports an error.
+    pub(super) ignored: Option<DnsName>,
+    pub(super) refuses_lookups: bool,
+    pub(super) refuses_writes: bool,
+    /// Makes a quarter of the requests fail.
+    pub(super) flakiness: Option<ChaCha8Rng>,
+    /// The limits of a real API, in place of small ones.
+    pub(super) limits: Option<Limits>,
+    /// The offset of each page that was returned.
+    pub(super) pages: Vec<usize>,
     pub(super) requests: Vec<Instant>,
     pub(super) applied: Vec<Vec<Change>>,
 }
@@ -51,21 +67,36 @@ pub(super) struct State {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Memory(Arc<Mutex<State>>);
 
-fn record(name: &DnsName, kind: Kind, ttl: u32, value: &str) -> Record {
+pub(super) fn record(name: &DnsName, kind: Kind, ttl: u32, value: &str) -> Record {
     let (name, value) = (name.clone(), value.to_owned());
     Record { name, kind, ttl, value, handle: String::new(), feature: None }
 }
 
 impl State {
+    fn range(&self, name: &DnsName) -> Range<usize> {
+        let start = self.records.partition_point(|record| record.name < *name);
+        start..self.records.partition_point(|record| record.name <= *name)
+    }
+
+    fn at(&self, name: &DnsName) -> &[Record] {
+        &self.records[self.range(name)]
+    }
+
+    fn replace(&mut self, name: &DnsName, is_old: impl Fn(&Record) -> bool, mut new: Vec<Record>) {
+        new.extend(self.at(name).iter().filter(|record| !is_old(record)).cloned());
+        new.sort_by_key(|record| (record.kind, record.value.clone()));
+        let range = self.range(name);
+        self.records.splice(range, new);
+    }
+
     pub(super) fn values(&self, name: &DnsName, kind: Kind) -> Vec<String> {
-        let found = self.records.iter().filter(|it| it.name == *name && it.kind == kind);
+        let found = self.at(name).iter().filter(|record| record.kind == kind);
         found.map(|record| record.value.clone()).collect()
     }
 
     pub(super) fn set(&mut self, name: &DnsName, kind: Kind, ttl: u32, values: &[&str]) {
-        self.records.retain(|record| record.name != *name || record.kind != kind);
-        self.records.extend(values.iter().map(|value| record(name, kind, ttl, value)));
-        self.records.sort_by_key(|it| (it.name.clone(), it.kind, it.value.clone()));
+        let new = values.iter().map(|value| record(name, kind, ttl, value)).collect();
+        self.replace(name, |record| record.kind == kind, new);
     }
 
     /// Like Cloudflare, it checks only the id of the fence, and cannot require that none exists.
@@ -77,22 +108,24 @@ impl State {
         let (fence, others) = changes.split_first_mut().expect("a fence");
         let old: Vec<&String> = fence.before.iter().flat_map(|it| it.values.values()).collect();
         let (value, id) = fence.after.iter_mut().flat_map(|it| &mut it.values).next().expect("one");
-        let is_gone = |id: &&String| self.records.iter().all(|record| record.handle != **id);
-        let is_identical = self.records.iter().any(|record| record.value == *value);
-        if is_forbidden || is_identical || old.iter().any(is_gone) {
+        let is_gone =
+            |id: &&String| self.at(&fence.name).iter().all(|record| record.handle != **id);
+        let is_identical = self.at(&fence.name).iter().any(|record| record.value == *value);
+        if self.refuses_writes || is_forbidden || is_identical || old.iter().any(is_gone) {
             return Err(Failure::failed("rejected"));
         }
         *id = self.applied.len().to_string();
-        self.records.retain(|record| !old.contains(&&record.handle));
-        self.records
-            .push(Record { handle: id.clone(), ..record(&fence.name, Kind::Txt, 300, value) });
-        for change in others {
+        let new = Record { handle: id.clone(), ..record(&fence.name, Kind::Txt, 300, value) };
+        self.replace(&fence.name, |record| old.contains(&&record.handle), vec![new]);
+        let ignored = self.ignored.clone();
+        let is_ignored = |change: &Change| Some(&change.name) == ignored.as_ref();
+        for change in others.iter().filter(|change| !is_ignored(change)) {
             let ttl = change.after.as_ref().map_or(0, |set| set.ttl);
             let values = change.after.iter().flat_map(|set| set.values.keys());
             self.set(&change.name, change.kind, ttl, &Vec::from_iter(values.map(String::as_str)));
         }
         self.applied.push(changes.to_vec());
-        Ok(())
+        if changes.iter().any(is_ignored) { Err(Failure::unavailable("ignored")) } else { Ok(()) }
     }
 }
 
@@ -104,12 +137,24 @@ impl Memory {
     fn next_fault(&self, queue: fn(&mut State) -> &mut VecDeque<Fault>) -> Result<Fault, Failure> {
         let mut state = self.lock();
         state.requests.push(Instant::now());
-        match queue(&mut state).pop_front().unwrap_or(Fault::None) {
+        let faults = [Fault::Throttled(0), Fault::Error, Fault::Lost];
+        let drawn = state.flakiness.as_mut().map(|rng| rng.random_range(0..4 * faults.len()));
+        let random = drawn.and_then(|index| faults.get(index).copied());
+        match queue(&mut state).pop_front().or(random).unwrap_or(Fault::None) {
+            Fault::Error => Err(Failure::unavailable("server error")),
             Fault::Throttled(seconds) => {
                 let kind = FailureKind::Throttled(Duration::from_secs(seconds));
                 Err(Failure { kind, why: "throttled".into() })
             }
             fault => Ok(fault),
+        }
+    }
+
+    async fn admit_read(&self) -> Result<(), Failure> {
+        match self.next_fault(|state| &mut state.read_faults)? {
+            Fault::Never | Fault::Late(_) => std::future::pending().await,
+            Fault::Lost => Err(Failure::unavailable("lost")),
+            _ => Ok(()),
         }
     }
 
@@ -125,24 +170,47 @@ impl Memory {
 #[async_trait]
 impl Provider for Memory {
     fn limits(&self) -> Limits {
-        let checks_absence = self.lock().checks_absence;
-        Limits { gap: GAP, records: 22, pages_by_offset: true, checks_absence }
+        let state = self.lock();
+        state.limits.unwrap_or(Limits {
+            gap: GAP,
+            records: 22,
+            page: PER_PAGE,
+            lookups_per_name: 1,
+            pages_by_offset: true,
+            checks_absence: state.checks_absence,
+        })
     }
 
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure> {
-        match self.next_fault(|state| &mut state.read_faults)? {
-            Fault::Never | Fault::Late(_) => return std::future::pending().await,
-            Fault::Lost => return Err(Failure::failed("lost")),
-            _ => {}
-        }
-        let start = cursor.first().map_or(0, |(_, start)| start.parse().expect("a number"));
-        let (all, end) = (self.lock().records.clone(), start + PER_PAGE);
-        let next = Vec::from_iter((end < all.len()).then(|| ("start", end.to_string())));
+        self.admit_read().await?;
+        let start: usize = cursor.first().map_or(0, |(_, at)| at.parse().expect("a number"));
+        let end = start + self.limits().page;
+        let records = self.lock().records.iter().take(end).skip(start).cloned().collect();
+        let has_more = end < self.lock().records.len();
+        let next = Vec::from_iter(has_more.then(|| ("start".to_owned(), end.to_string())));
+        self.lock().pages.push(start);
         let read_time = self.lock().read_time;
         if !read_time.is_zero() {
             sleep(read_time).await;
         }
-        Ok(Page { records: all.into_iter().skip(start).take(PER_PAGE).collect(), next })
+        Ok(Page { records, next })
+    }
+
+    async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure> {
+        self.admit_read().await?;
+        let names = if self.limits().lookups_per_name == 1 { names } else { &names[..1] };
+        let state = self.lock();
+        if state.refuses_lookups {
+            return Err(Failure::failed("refused"));
+        }
+        let records = names.iter().flat_map(|name| state.at(name)).cloned().collect();
+        Ok(Found { records, names: names.len() })
+    }
+
+    async fn check_permissions(&self, sets: &[(DnsName, Kind)]) -> Result<(), Failure> {
+        let forbidden = self.lock().forbidden.clone();
+        let is_denied = sets.iter().any(|(name, _)| Some(name) == forbidden.as_ref());
+        if is_denied { Err(Failure::failed("denied")) } else { Ok(()) }
     }
 
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
@@ -156,7 +224,7 @@ impl Provider for Memory {
         }
         match fault {
             Fault::Late(_) | Fault::Never => std::future::pending().await,
-            Fault::Lost => self.lock().apply(changes).and(Err(Failure::failed("lost"))),
+            Fault::Lost => self.lock().apply(changes).and(Err(Failure::unavailable("lost"))),
             _ => self.lock().apply(changes),
         }
     }

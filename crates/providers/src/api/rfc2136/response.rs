@@ -1,0 +1,183 @@
+//! Reads a server's response. Data of types that Holdfast does not manage stays opaque, so no such
+//! record can make a zone unreadable.
+
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use hickory_proto::op::{Query, ResponseCode};
+use hickory_proto::rr::{Name, RecordType};
+use hickory_proto::serialize::binary::{BinDecodable as _, BinDecoder, DecodeError};
+use holdfast_types::DnsName;
+
+use crate::records::{Kind, Record};
+
+/// One message.
+pub(super) struct Response {
+    pub(super) code: ResponseCode,
+    pub(super) is_authoritative: bool,
+    /// The answers, without DNSSEC records, which may be beside a CNAME.
+    pub(super) records: Vec<Record>,
+    /// Number of SOA records among the answers.
+    pub(super) soas: usize,
+    /// The types that each NSEC or NSEC3 record of the authority section lists.
+    pub(super) proofs: Vec<Vec<RecordType>>,
+}
+
+/// A record whose data has not been decoded.
+struct Opaque<'a> {
+    name: Name,
+    record_type: RecordType,
+    ttl: u32,
+    data: &'a [u8],
+    /// A decoder at the start of the data, for compressed names.
+    in_message: BinDecoder<'a>,
+}
+
+impl Response {
+    /// Reads a message of at most 65,535 bytes.
+    pub(super) fn parse(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut decoder = BinDecoder::new(bytes);
+        let header = decoder.read_slice(12)?.unverified();
+        let [questions, answers, authorities] =
+            [4, 6, 8].map(|at| u16::from_be_bytes([header[at], header[at + 1]]));
+        let mut response = Self {
+            code: ResponseCode::from_low(header[3] & 0x0f),
+            is_authoritative: header[2] & 0b100 != 0,
+            records: Vec::new(),
+            soas: 0,
+            proofs: Vec::new(),
+        };
+        for _ in 0..questions {
+            Query::read(&mut decoder)?;
+        }
+        for _ in 0..answers {
+            let answer = Opaque::read(&mut decoder)?;
+            response.soas += usize::from(answer.record_type == RecordType::SOA);
+            response.records.extend(answer.into_record());
+        }
+        for _ in 0..authorities {
+            let authority = Opaque::read(&mut decoder)?;
+            if matches!(authority.record_type, RecordType::NSEC | RecordType::NSEC3) {
+                response.proofs.push(authority.listed_types()?);
+            }
+        }
+        Ok(response)
+    }
+}
+
+impl<'a> Opaque<'a> {
+    fn read(decoder: &mut BinDecoder<'a>) -> Result<Self, DecodeError> {
+        let name = Name::read(decoder)?;
+        let record_type = decoder.read_u16()?.unverified().into();
+        let _class = decoder.read_u16()?;
+        let ttl = decoder.read_u32()?.unverified();
+        let length = decoder.read_u16()?.unverified();
+        let in_message = BinDecoder::clone(decoder, decoder.index() as u16);
+        let data = decoder.read_slice(length.into())?.unverified();
+        Ok(Self { name, record_type, ttl, data, in_message })
+    }
+
+    fn into_record(mut self) -> Option<Record> {
+        if matches!(self.record_type, RecordType::RRSIG | RecordType::NSEC) {
+            return None;
+        }
+        let (kind, value) = self.decode().unwrap_or((Kind::Other, String::new()));
+        let name = DnsName::of_labels(self.name.len(), self.name.iter());
+        Some(Record { name, kind, ttl: self.ttl, value, handle: String::new(), feature: None })
+    }
+
+    /// Returns `None` for other types, and for malformed data.
+    fn decode(&mut self) -> Option<(Kind, String)> {
+        Some(match self.record_type {
+            RecordType::A => {
+                (Kind::A, Ipv4Addr::from(<[u8; 4]>::try_from(self.data).ok()?).to_string())
+            }
+            RecordType::AAAA => {
+                (Kind::Aaaa, Ipv6Addr::from(<[u8; 16]>::try_from(self.data).ok()?).to_string())
+            }
+            RecordType::CNAME => (Kind::Cname, Name::read(&mut self.in_message).ok()?.to_ascii()),
+            RecordType::TXT => {
+                let mut strings = BinDecoder::new(self.data);
+                let mut text = String::new();
+                while !strings.is_empty() {
+                    let string = strings.read_character_data().ok()?.unverified();
+                    text.push_str(&String::from_utf8_lossy(string));
+                }
+                (Kind::Txt, text)
+            }
+            RecordType::NS => (Kind::Ns, String::new()),
+            RecordType::DNAME => (Kind::Dname, String::new()),
+            _ => return None,
+        })
+    }
+
+    /// Reads the type bit maps of an NSEC (RFC 4034) or NSEC3 (RFC 5155) record.
+    fn listed_types(&self) -> Result<Vec<RecordType>, DecodeError> {
+        let mut data = BinDecoder::new(self.data);
+        if self.record_type == RecordType::NSEC {
+            Name::read(&mut data)?;
+        } else {
+            let _parameters = data.read_u32()?;
+            let _salt = data.read_character_data()?;
+            let _next_hash = data.read_character_data()?;
+        }
+        let mut types = Vec::new();
+        while !data.is_empty() {
+            let window = data.read_u8()?.unverified();
+            let bitmap = data.read_character_data()?.unverified();
+            let is_set = |bit: &u8| {
+                bitmap.get(usize::from(bit / 8)).is_some_and(|byte| byte & (0x80 >> (bit % 8)) != 0)
+            };
+            let bits = (0..=u8::MAX).filter(is_set);
+            types.extend(bits.map(|bit| RecordType::from(u16::from_be_bytes([window, bit]))));
+        }
+        Ok(types)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    /// Parses a response whose records are all at `a.test`.
+    fn parse(answers: &[(u16, &[u8])], authorities: &[(u16, &[u8])]) -> Response {
+        let mut bytes = vec![0, 0, 0x84, 0, 0, 0];
+        bytes.extend([0, answers.len() as u8, 0, authorities.len() as u8, 0, 0]);
+        for (record_type, data) in answers.iter().chain(authorities) {
+            bytes.extend(b"\x01a\x04test\0");
+            bytes.extend(record_type.to_be_bytes());
+            bytes.extend([0, 1, 0, 0, 0, 30, 0, data.len() as u8]);
+            bytes.extend(*data);
+        }
+        Response::parse(&bytes).expect("readable")
+    }
+
+    #[test]
+    fn managed_types_are_decoded_and_a_private_type_may_be_empty() {
+        let response = parse(&[(65280, b""), (5, b"\x02lb\xc0\x0e"), (16, b"\x01x\x01y")], &[]);
+        let found: Vec<_> = response.records.iter().map(|it| (it.kind, &*it.value)).collect();
+        assert_eq!(found, [(Kind::Other, ""), (Kind::Cname, "lb.test."), (Kind::Txt, "xy")]);
+    }
+
+    #[test]
+    fn nsec_and_nsec3_records_list_the_types_at_a_name() {
+        let nsec = b"\x01b\0\0\x06\x40\0\0\0\0\x03";
+        let nsec3 = b"\x01\0\0\0\x01s\x02hh\0\x01\x40\x01\x01\x40";
+        let expected = [
+            vec![RecordType::A, RecordType::RRSIG, RecordType::NSEC],
+            vec![RecordType::A, RecordType::CAA],
+        ];
+        assert_eq!(parse(&[], &[(47, nsec), (50, nsec3)]).proofs, expected);
+    }
+
+    proptest! {
+        #[test]
+        fn no_record_hides_the_next(
+            record_type in 0..300_u16, data in prop::collection::vec(any::<u8>(), 0..40),
+        ) {
+            let response = parse(&[(record_type, &data), (1, &[192, 0, 2, 1])], &[]);
+            prop_assert_eq!(response.records.last().map(|it| &*it.value), Some("192.0.2.1"));
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Derives the status and the delivery outcomes from a reconciler's state.
+
+use std::time::Duration;
+
+use holdfast_failover::delivery::{DeliveryProblem, LagCause};
+use holdfast_types::DnsName;
+
+use super::backlog::Entry;
+use super::pace::Backoff;
+use super::schedule::Schedule;
+use crate::api::{Failure, FailureKind};
+use crate::delivery::{Outcome, Outcomes};
+use crate::records::Kind;
+use crate::status::{NameState, NameStatus, Status};
+
+/// Time for which requests must fail before that is recorded in the replicated state.
+const REPORT_AFTER: Duration = Duration::from_secs(3);
+
+impl Schedule<'_> {
+    pub(super) fn status(&self) -> Status {
+        let last = [NameState::Orphaned, NameState::InSync];
+        let others = || self.entries.iter().filter(|(_, it)| !last.contains(&it.plan.state));
+        let with = |state| self.entries.iter().filter(move |(_, it)| it.plan.state == state);
+        let listed = others().chain(last.into_iter().flat_map(with));
+        let failing =
+            || [&self.writes, &self.pages, &self.lookups].into_iter().filter_map(Backoff::series);
+        let behind = self.entries.values().filter(|entry| entry.plan.state.is_behind());
+        let since = behind.map(|entry| entry.since).chain(failing().map(|it| it.since)).min();
+        let lasting = failing().find(|series| {
+            series.since.elapsed() >= REPORT_AFTER
+                || series.last.kind == FailureKind::TimedOut
+                || matches!(series.last.kind, FailureKind::Throttled(pause) if pause >= REPORT_AFTER)
+        });
+        let unsynced = others().count();
+        Status {
+            in_sync: self.desired.names.len() - unsynced,
+            out_of_sync: unsynced + with(NameState::Orphaned).count(),
+            behind_since: since.filter(|_| !self.spec.dry_run),
+            problem: failing()
+                .next()
+                .or(self.checks.series())
+                .map(|series| series.last.why.clone()),
+            scanned_at: self.mirror.last_scan.map(|scan| scan.ended_at),
+            drift: self.drift,
+            names: listed.take(Status::MOST_NAMES).map(|(name, it)| it.status(name)).collect(),
+            outcomes: Outcomes {
+                position: self.desired.position,
+                is_fenced: self.fence.is_held,
+                is_working: failing().next().is_none(),
+                problem: lasting.map(|series| problem(&series.last)),
+                names: self.outcomes.clone(),
+            },
+        }
+    }
+
+    pub(super) fn record_outcome(&mut self, name: &DnsName, entry: &Entry) {
+        let former = self.outcomes.get(name);
+        if former.is_none() && entry.is_unread() {
+            return;
+        }
+        let plan = &entry.plan;
+        let sets = Kind::MANAGED.into_iter().filter_map(|kind| self.mirror.zone.get(name, kind));
+        let ttl = sets.map(|set| set.ttl).max().unwrap_or_default();
+        let replaced_ttl =
+            if plan.changes.is_empty() { former.map_or(0, |it| it.replaced_ttl) } else { ttl };
+        let outcome = Outcome {
+            is_accepted: matches!(plan.state, NameState::InSync | NameState::Unready),
+            lag: entry.lag(),
+            obstacle: plan.obstacle.clone(),
+            is_checked: self.permissions.is_checked(name),
+            ttl,
+            replaced_ttl,
+        };
+        if former != Some(&outcome) {
+            self.outcomes.insert(name.clone(), outcome);
+        }
+    }
+}
+
+impl Entry {
+    fn status(&self, name: &DnsName) -> NameStatus {
+        let rejection = self.rejection().filter(|_| self.plan.state == NameState::Pending);
+        let note = rejection.map_or(&self.plan.note, |failure| &failure.why).clone();
+        let changes = self.plan.changes.iter().map(ToString::to_string).collect();
+        NameStatus { name: name.clone(), state: self.plan.state, note, changes }
+    }
+
+    /// Returns why the provider lacks the decision; `None` if the name only waits for its turn.
+    fn lag(&self) -> Option<DeliveryProblem> {
+        let cause = match self.plan.state {
+            NameState::InSync | NameState::Unready | NameState::Orphaned => return None,
+            NameState::Conflict => LagCause::Conflict,
+            NameState::Refused => LagCause::Refused,
+            NameState::Held => LagCause::Held,
+            NameState::Pending => {
+                let why = "its records were changed outside Holdfast";
+                let drift = self.is_drift().then(|| DeliveryProblem::new(LagCause::Pending, why));
+                return self.rejection().map(problem).or(drift);
+            }
+        };
+        Some(DeliveryProblem::new(cause, &self.plan.note))
+    }
+}
+
+fn problem(failure: &Failure) -> DeliveryProblem {
+    let cause = match failure.kind {
+        FailureKind::Throttled(_) => LagCause::Throttled,
+        FailureKind::Unavailable | FailureKind::TimedOut => LagCause::Unreachable,
+        FailureKind::Failed => LagCause::Rejected,
+    };
+    DeliveryProblem::new(cause, &failure.why)
+}
