@@ -62,6 +62,7 @@ impl Primary {
         let (at, dir) = (Ipv4Addr::new(10, 77, 0, last), scene.dir().join(program));
         fs::create_dir(&dir)?;
         let records = format!("@ NS ns1\nns1 A {at}\nwww A {FOREIGN}\n* A {FOREIGN}\n");
+        let records = records + "* TXT wildcard\nprivate TYPE65280 \\# 0\n";
         fs::write(dir.join("zone"), format!("$TTL 300\n@ SOA ns1 root 1 60 60 600 60\n{records}"))?;
         let (host, place) = (scene.lab.host(program, at)?, dir.display());
         let mut command = host.command(program);
@@ -140,6 +141,27 @@ fn bind_and_knot_follow_failovers_and_keep_foreign_records() -> Result<()> {
         scene.eu.revive()?;
         scene.cluster.revive()?;
         everywhere(SHOP, EU)?;
+        await_output(scene, &["doctor", "--quick"], &["named is up to date", "knotd is up to"])?;
+        Ok(primaries)
+    })
+}
+
+#[test]
+fn two_providers_that_different_followers_reach_get_the_failover() -> Result<()> {
+    bare_scenario(|scene| {
+        let primaries = [Primary::start(scene, "named", 41)?, Primary::start(scene, "knotd", 43)?];
+        let manifests: String = primaries.iter().map(|it| it.manifest(TSIG, "")).collect();
+        scene.cluster.apply(&(service("shop") + &manifests))?;
+        primaries.iter().try_for_each(|it| it.await_address(SHOP, EU))?;
+        let leader = scene.cluster.leader()?;
+        for (offset, primary) in primaries.iter().enumerate() {
+            let mut cut_off = scene.cluster.addresses();
+            cut_off.remove((leader + 1 + offset) % cut_off.len());
+            scene.lab.part(&[primary.host.address], &cut_off)?;
+        }
+        scene.eu.kill()?;
+        primaries.iter().try_for_each(|it| it.await_address(SHOP, US))?;
+        await_status(scene, &["relays them"])?;
         await_output(scene, &["doctor", "--quick"], &["named is up to date", "knotd is up to"])?;
         Ok(primaries)
     })

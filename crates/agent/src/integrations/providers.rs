@@ -3,6 +3,9 @@
 //! A term's reconcilers start from a view that has the term's first entry, and with it every
 //! decision of former leaders. They end with the term or the quorum.
 
+mod clients;
+mod deliveries;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -10,22 +13,21 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_dns::beside_other_tasks;
-use holdfast_notify::Delivery;
-use holdfast_ops::resource::{DnsProvider, ResourceKey, ResourceKind, ResourceSpec, Resources};
-use holdfast_providers::{Connections, Desired, NameStatus, Status, connect, reconcile};
-use holdfast_seal::SealingKeys;
+use holdfast_failover::pauses::pauses_of;
+use holdfast_ops::resource::{DnsProvider, ResourceKind};
+use holdfast_providers::{Desired, NameStatus, Outcomes, Router, Status};
 use holdfast_state::View;
-use holdfast_types::seam::Clock;
+use holdfast_types::spec::Service;
 use holdfast_types::time::millis;
-use holdfast_types::{DnsName, ResourceName};
+use holdfast_types::{AgentId, DnsName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
-use crate::access::secrets::unsealed;
-use crate::config::AgentConfig;
-use crate::context::object_stores::policy_with;
+pub(crate) use self::clients::ProviderClients;
+use self::clients::{Revision, Voters, resource_key};
+use crate::context::peers::Peers;
 use crate::context::{AgentContext, leads};
 
 /// Pause before a provider whose secret or settings are unusable is tried again.
@@ -38,11 +40,20 @@ pub(crate) struct Providers(watch::Sender<BTreeMap<ResourceName, Running>>);
 /// One reconciler, which ends when this is dropped.
 #[derive(Debug)]
 struct Running {
-    spec: DnsProvider,
-    subzones: Vec<DnsName>,
+    scope: Scope,
     desired: watch::Sender<Desired>,
     status: watch::Receiver<Status>,
+    relay: watch::Receiver<Option<AgentId>>,
     task: AbortHandle,
+}
+
+/// What a reconciler works on. A change restarts it.
+#[derive(Debug, Clone, PartialEq)]
+struct Scope {
+    term: u64,
+    revision: Revision,
+    spec: DnsProvider,
+    subzones: Vec<DnsName>,
 }
 
 impl Drop for Running {
@@ -54,23 +65,21 @@ impl Drop for Running {
 #[derive(Clone)]
 struct ProviderSync {
     group: Group,
-    keys: SealingKeys,
-    config: Arc<AgentConfig>,
-    clock: Arc<dyn Clock>,
+    peers: Peers,
+    clients: Arc<ProviderClients>,
     providers: Providers,
 }
 
 /// Starts the task. Only the global group has providers.
 pub(crate) fn begin(
     context: &AgentContext,
-    keys: &SealingKeys,
-    config: &AgentConfig,
-    clock: Arc<dyn Clock>,
+    peers: Peers,
+    clients: Arc<ProviderClients>,
 ) -> Providers {
     let providers = Providers::default();
     if context.global.is_none() {
-        let (group, keys, config) = (context.group.clone(), keys.clone(), Arc::new(config.clone()));
-        let sync = ProviderSync { group, keys, config, clock, providers: providers.clone() };
+        let group = context.group.clone();
+        let sync = ProviderSync { group, peers, clients, providers: providers.clone() };
         context.tasks.run("dns-providers", sync, ProviderSync::run);
     }
     providers
@@ -78,34 +87,35 @@ pub(crate) fn begin(
 
 impl ProviderSync {
     async fn run(self) {
-        let (mut views, mut statuses) = (self.group.view(), self.group.status());
-        let (mut tasks, mut resources, mut last_term) =
-            (JoinSet::new(), Resources::default(), None);
+        let mut views = self.group.view();
+        let mut statuses = self.group.status();
+        let mut tasks = JoinSet::new();
+        let mut seen = views.borrow().clone();
+        let mut last_term = None;
         self.providers.0.send_replace(BTreeMap::new());
         loop {
             let view = views.borrow_and_update().clone();
             let term = {
                 let status = statuses.borrow_and_update();
-                view.term
-                    .filter(|term| leads(&status) && *term == (status.term, self.config.node.id))
+                let has_begun = view.term == Some((status.term, self.peers.me()));
+                (leads(&status) && has_begun).then_some(status.term)
             };
             let is_new_term = std::mem::replace(&mut last_term, term) != term;
-            let is_changed = resources
+            let is_changed = seen
+                .resources
                 .differences(&view.resources)
                 .any(|(key, ..)| key.kind == ResourceKind::DnsProvider);
-            resources = view.resources.clone();
+            let have_pauses_changed = seen.pause != view.pause || seen.pauses != view.pauses;
             self.providers.0.send_modify(|running| {
-                if is_new_term {
-                    running.clear();
+                let Some(term) = term else { return running.clear() };
+                if is_new_term || is_changed {
+                    self.restart_changed(running, &mut tasks, term, &view);
                 }
-                if term.is_some() && (is_new_term || is_changed) {
-                    self.restart_changed(running, &mut tasks, &view);
-                }
-                for one in running.values() {
-                    one.follow(&view);
+                for Running { scope, desired, .. } in running.values() {
+                    desired.send_if_modified(|it| scope.follow(it, &view, have_pauses_changed));
                 }
             });
-            drop(view);
+            seen = view;
             tokio::select! {
                 Ok(()) = views.changed() => {}
                 Ok(()) = statuses.changed() => {}
@@ -121,63 +131,90 @@ impl ProviderSync {
         &self,
         running: &mut BTreeMap<ResourceName, Running>,
         tasks: &mut JoinSet<Infallible>,
+        term: u64,
         view: &View,
     ) {
-        let restored_at = view.restore_pause_start();
         let mut former = std::mem::take(running);
         for (name, spec) in DnsProvider::all(&view.resources) {
-            let subzones = spec.subzones(&view.resources);
-            let kept = former.remove(name).filter(|it| it.spec == *spec && it.subzones == subzones);
-            let start = || {
-                let mut first = Desired::default();
-                beside_other_tasks(|| {
-                    first.follow(spec, &subzones, &view.answers, &view.services, restored_at)
-                });
-                let (desired, follows) = watch::channel(first);
-                let (reports, status) = watch::channel(Status::default());
-                let task =
-                    tasks.spawn(self.clone().keep(name.clone(), spec.clone(), follows, reports));
-                Running { spec: spec.clone(), subzones, desired, status, task }
+            let index = view.resources.get(&resource_key(name)).map_or(0, |state| state.revision);
+            let scope = Scope {
+                term,
+                revision: (name.clone(), index),
+                spec: spec.clone(),
+                subzones: spec.subzones(&view.resources),
             };
-            running.insert(name.clone(), kept.unwrap_or_else(start));
+            let kept = former.remove(name).filter(|one| one.scope == scope);
+            running.insert(name.clone(), kept.unwrap_or_else(|| self.start(scope, tasks, view)));
         }
     }
 
-    async fn keep(
+    fn start(&self, scope: Scope, tasks: &mut JoinSet<Infallible>, view: &View) -> Running {
+        let mut first = Desired::default();
+        beside_other_tasks(|| scope.follow(&mut first, view, false));
+        let (desired, follows) = watch::channel(first);
+        let (reports, status) = watch::channel(Status::default());
+        let (route, relay) = watch::channel(None);
+        let task = tasks.spawn(self.clone().sync(scope.clone(), follows, reports, route));
+        Running { scope, desired, status, relay, task }
+    }
+
+    /// Reconciles one provider, and records its deliveries.
+    async fn sync(
         self,
-        name: ResourceName,
-        spec: DnsProvider,
+        scope: Scope,
         desired: watch::Receiver<Desired>,
         status: watch::Sender<Status>,
+        route: watch::Sender<Option<AgentId>>,
     ) -> Infallible {
-        let behind_since = (!spec.dry_run).then(Instant::now);
-        loop {
-            let Err(why) = self.sync(&name, &spec, desired.clone(), &status).await;
-            tracing::warn!(provider = %name, why, "a DNS provider cannot be used");
-            status.send_replace(Status { behind_since, problem: Some(why), ..Status::default() });
-            sleep(RETRY).await;
+        let (name, _) = &scope.revision;
+        let behind_since = (!scope.spec.dry_run).then(Instant::now);
+        let reconciling = async {
+            loop {
+                let Err(why) = self.reconcile(&scope, desired.clone(), &status, &route).await;
+                tracing::warn!(provider = %name, why, "a DNS provider cannot be used");
+                let outcomes = Outcomes::unusable(&why);
+                let problem = Some(why);
+                status.send_replace(Status {
+                    behind_since,
+                    problem,
+                    outcomes,
+                    ..Status::default()
+                });
+                sleep(RETRY).await;
+            }
+        };
+        let recording = deliveries::record(&self.group, scope.term, name, status.subscribe());
+        tokio::select! {
+            never = reconciling => never,
+            never = recording, if !scope.spec.dry_run => never,
         }
     }
 
-    async fn sync(
+    async fn reconcile(
         &self,
-        name: &ResourceName,
-        spec: &DnsProvider,
+        scope: &Scope,
         desired: watch::Receiver<Desired>,
         status: &watch::Sender<Status>,
+        route: &watch::Sender<Option<AgentId>>,
     ) -> Result<Infallible, String> {
-        let key = ResourceKey { kind: ResourceKind::DnsProvider, name: name.clone() };
-        let open = unsealed(&key, &ResourceSpec::DnsProvider(spec.clone()), &self.keys);
-        let ResourceSpec::DnsProvider(open) = open.map_err(Delivery::into_reason)? else {
-            unreachable!("opening secrets keeps the kind");
-        };
-        let courier = |issuer| {
-            let courier = self.config.courier_under(policy_with(issuer, &self.config.probe.policy));
-            courier.on_behalf_of(key.kind.noun(), name.as_str())
-        };
-        let provider =
-            connect(&open, &Connections { courier: &courier, clock: self.clock.clone() })?;
-        reconcile(spec, &self.config.cluster.id, &*provider, desired, status).await
+        let client = self.clients.get(&scope.revision).await?;
+        let voters = Voters { group: &self.group, peers: &self.peers, revision: &scope.revision };
+        let router = Router::new(&*client, &voters, route);
+        router.reconcile(&scope.spec, &self.clients.config.cluster.id, desired, status).await
+    }
+}
+
+impl Scope {
+    /// Advances to a newer view, and returns `true` if that concerns the reconciler.
+    fn follow(&self, desired: &mut Desired, view: &View, have_pauses_changed: bool) -> bool {
+        let restored_at = view.restore_pause_start();
+        // The pause of a restore has its own rule, which still replaces dead addresses.
+        let pauses = (view.pause.as_ref().filter(|_| restored_at.is_none()), &view.pauses);
+        let is_paused = |service: &Service| pauses_of(pauses, service).next().is_some();
+        let has_new_records =
+            desired.follow(&self.spec, &self.subzones, &view.answers, &view.services, restored_at);
+        let (name, _) = &self.revision;
+        desired.follow_deliveries(name, &is_paused, have_pauses_changed) || has_new_records
     }
 }
 
@@ -194,15 +231,9 @@ impl Providers {
 }
 
 impl Running {
-    fn follow(&self, view: &View) {
-        self.desired.send_if_modified(|desired| {
-            let restored_at = view.restore_pause_start();
-            desired.follow(&self.spec, &self.subzones, &view.answers, &view.services, restored_at)
-        });
-    }
-
     fn to_proto(&self, name: &ResourceName) -> pb::DnsProviderStatus {
         let status = self.status.borrow().clone();
+        let spec = &self.scope.spec;
         let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
         let listed = |NameStatus { name, state, note, changes }| pb::DnsProviderName {
             name: name.to_string(),
@@ -212,9 +243,9 @@ impl Running {
         };
         pb::DnsProviderStatus {
             name: name.to_string(),
-            r#type: self.spec.r#type.label().into(),
-            zone: self.spec.zone.to_string(),
-            dry_run: self.spec.dry_run,
+            r#type: spec.r#type.label().into(),
+            zone: spec.zone.to_string(),
+            dry_run: spec.dry_run,
             in_sync: count(status.in_sync),
             out_of_sync: count(status.out_of_sync),
             lag_ms: millis(status.lag()),
@@ -222,6 +253,7 @@ impl Running {
             problem: status.problem.unwrap_or_default(),
             scan_age_ms: status.scanned_at.map(|at| millis(at.elapsed())),
             drift: status.drift,
+            relay: self.relay.borrow().map(|agent| agent.0),
             names: status.names.into_iter().map(listed).collect(),
         }
     }

@@ -49,7 +49,7 @@ use crate::context::data_dir_lock::released;
 use crate::failover::offline::{Offline, OfflineHandler};
 use crate::failover::traces;
 use crate::integrations::listener_status::ListenerStatus;
-use crate::integrations::providers;
+use crate::integrations::providers::{self, ProviderClients};
 use crate::monitoring::{notifier, slo, status_pages};
 use crate::recovery::drills::Kill;
 use crate::resources::window_schedule;
@@ -323,6 +323,11 @@ impl Supervisor<'_> {
         let dns_addresses = self.dns.map(|dns| dns.local_addrs().to_vec()).unwrap_or_default();
         let context = agent.context();
         let indicators = self.begin_exchanges(agent, &dns_addresses);
+        let provider_clients = agent.switchboard.providers.get_or_init(|| {
+            let group = agent.group.clone();
+            ProviderClients::new(group, self.keys.clone(), config.clone(), self.clock.clone())
+                .into()
+        });
         let facts = AgentFacts::new(StatusSources {
             config: config.clone(),
             tasks: agent.tasks.clone(),
@@ -339,7 +344,7 @@ impl Supervisor<'_> {
             started_at: self.started_at,
             certificate: certificate.clone(),
             indicators,
-            providers: providers::begin(&context, &self.keys, config, self.clock.clone()),
+            providers: providers::begin(&context, agent.peers.clone(), provider_clients.clone()),
             decision: self.decision.clone(),
             waits: agent.waits(),
             offline: OfflineHandler::open(&self.offline, &context, config),

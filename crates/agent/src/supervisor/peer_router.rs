@@ -26,6 +26,7 @@ use crate::failover::probe_reports::heartbeats::Heartbeats;
 use crate::failover::probe_reports::receiver::ReportReceiver;
 use crate::failover::probe_runner::ProbeRunner;
 use crate::failover::propagation_monitor::PropagationMonitor;
+use crate::integrations::providers::ProviderClients;
 use crate::recovery::drills::DrillRunner;
 use crate::regions::answer_feed::Feed;
 
@@ -62,12 +63,21 @@ pub(crate) struct PeerRouter {
     parts: OnceLock<Parts>,
     /// The feed, on the global tier.
     pub(crate) feed: OnceLock<Arc<Feed>>,
+    /// The clients with which this agent relays requests to DNS providers.
+    pub(crate) providers: OnceLock<Arc<ProviderClients>>,
 }
 
 impl PeerRouter {
     /// Takes Raft's messages at once, the others once [`PeerRouter::connect`] was called.
     pub(crate) fn new(cluster: String, agent: AgentId, groups: Groups) -> Self {
-        Self { cluster, agent, groups, parts: OnceLock::new(), feed: OnceLock::new() }
+        Self {
+            cluster,
+            agent,
+            groups,
+            parts: OnceLock::new(),
+            feed: OnceLock::new(),
+            providers: OnceLock::new(),
+        }
     }
 
     /// Connects the parts; once.
@@ -86,6 +96,12 @@ impl PeerRouter {
         self.check(sender, message)?;
         let starting = || PeerRefusal::new(RefusalReason::StartingUp, "the feed does not run yet");
         self.feed.get().ok_or_else(starting)?.handle(message).await
+    }
+
+    async fn relay(&self, sender: &Sender, message: &Message) -> Result<Bytes, PeerRefusal> {
+        self.check(sender, message)?;
+        let starting = || PeerRefusal::new(RefusalReason::StartingUp, "the agent is starting");
+        self.providers.get().ok_or_else(starting)?.relay(message).await
     }
 
     fn check(&self, sender: &Sender, message: &Message) -> Result<&Parts, PeerRefusal> {
@@ -144,6 +160,7 @@ impl PeerHandler for PeerRouter {
                     of_drill(&self.check(sender, &message)?.drilling, &message).await
                 }
                 MessageKind::Lane | MessageKind::Applied => self.of_feed(sender, &message).await,
+                MessageKind::ProviderRequest => self.relay(sender, &message).await,
                 MessageKind::Report => {
                     let parts = self.check(sender, &message)?;
                     let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;

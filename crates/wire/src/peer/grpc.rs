@@ -167,7 +167,10 @@ impl Wire for GrpcWire {
             let line = if appends { &peer.appends } else { &peer.proposals };
             return line.ask(message, timeout).await;
         }
-        let calls = if message.body.len() > MAX_BODY_BYTES { &peer.bulk } else { &peer.calls };
+        // The response to a provider request may be a whole zone.
+        let is_bulk =
+            message.body.len() > MAX_BODY_BYTES || message.kind == MessageKind::ProviderRequest;
+        let calls = if is_bulk { &peer.bulk } else { &peer.calls };
         let taken = Arc::new(AtomicBool::new(false));
         let question = CallBody { message: Some(to_proto(message)), taken: Arc::clone(&taken) };
         let mut request = Request::new(question);

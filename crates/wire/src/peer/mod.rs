@@ -107,6 +107,8 @@ kinds! {
     Applied = 426 "applied";
     /// Asks for the recent latencies that an agent has measured.
     Latency = 770 "latency";
+    /// Asks a voter to send a request of the leader to a DNS provider.
+    ProviderRequest = 780 "provider_request";
 }
 
 /// A message from one agent to another.

@@ -83,6 +83,10 @@ fn details(provider: &pb::DnsProviderStatus) -> Vec<String> {
     if !provider.problem.is_empty() {
         lines.push(format!("{own}: {}", provider.problem));
     }
+    if let Some(agent) = provider.relay {
+        lines
+            .push(format!("{own}: the leader's own requests failed, so agent {agent} relays them"));
+    }
     for pb::DnsProviderName { name, state, note, changes } in &provider.names {
         let colon = if note.is_empty() { "" } else { ": " };
         lines.push(format!("{own}: {name}: {}{colon}{note}", state.replace('_', " ")));
