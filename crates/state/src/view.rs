@@ -85,7 +85,7 @@ pub struct View {
     pub drift: Arc<crate::resources::drift::Drifts>,
     /// The last evacuation of each region.
     pub evacuations: crate::recovery::evacuation::Evacuations,
-    /// DNS providers that accept no changes.
+    /// DNS providers whose requests keep failing.
     pub failing_providers: Arc<holdfast_failover::delivery::FailingProviders>,
     /// Sealing keys of the agents, and the one that seals.
     pub sealing: Arc<crate::access::sealing::SealingState>,

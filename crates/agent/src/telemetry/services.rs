@@ -83,7 +83,7 @@ pub(super) fn page_of(view: &View, limits: &SeriesLimits) -> String {
     for (name, help, value) in [
         (
             "holdfast_dns_providers_failing",
-            "DNS providers that accept no changes",
+            "DNS providers whose requests keep failing",
             view.failing_providers.len(),
         ),
         (

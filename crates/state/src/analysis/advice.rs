@@ -261,7 +261,7 @@ fn describe_provider_alert(view: &View, key: &AlertKey, subject: &str, provider:
     if !label_of(view, key, "agent").is_empty() {
         return format!("agent {subject} cannot keep a DNS provider in sync");
     }
-    let mut text = format!("DNS provider {subject} accepts no changes");
+    let mut text = format!("DNS provider {subject} is failing");
     if let Some((name, failure)) = view.failing_providers.iter().find(|it| it.0.as_str() == subject)
     {
         let mut waiting = view

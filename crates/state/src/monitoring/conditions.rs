@@ -273,7 +273,10 @@ impl OfService<'_> {
     fn judge_deliveries(&mut self) {
         let service = self.service;
         for delivery in service.deliveries.iter().filter(|it| it.is_overdue()) {
-            let cause = delivery.cause(&self.data.failing_providers);
+            // An edit of a provider leaves all its names unconfirmed until the zone is read again.
+            let has_moved = delivery.accepted_epoch != service.epoch;
+            let reported = delivery.problem(&self.data.failing_providers).map(|it| it.cause);
+            let cause = reported.or(has_moved.then_some(LagCause::Pending));
             if let Some(cause) = cause.filter(|cause| *cause != LagCause::Held) {
                 let provider = delivery.provider.as_str();
                 let labels = [("provider", provider), ("cause", cause.label())];
@@ -566,7 +569,7 @@ fn of_incident(
     })
 }
 
-/// Returns the conditions of the DNS providers that accept no changes.
+/// Returns the conditions of the DNS providers whose requests keep failing.
 fn failing_providers(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
     let family = AlertFamily::DnsProviderLags;
     let failing = data.failing_providers.iter().filter(|(_, it)| it.alerts_at() <= data.at);

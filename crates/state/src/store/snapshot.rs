@@ -201,7 +201,7 @@ pub struct Snapshot {
     pub sweeps: Vec<crate::failover::sweeps::Sweep>,
     /// The last evacuation of each region.
     pub evacuations: crate::recovery::evacuation::Evacuations,
-    /// DNS providers that accept no changes.
+    /// DNS providers whose requests keep failing.
     pub failing_providers: Arc<FailingProviders>,
 }
 

@@ -136,8 +136,10 @@ fn a_provider_that_trails_constant_changes_is_not_overdue() {
         site.deliver_at(written, None, [accepted("db", MINUTE)].into());
         site.pass(10 * SECOND);
         assert_eq!(site.lagging_provider(), Some("corp"));
-        assert!(site.alerts_of("Dns").is_empty());
+        assert!(!site.service("db").deliveries[0].is_overdue());
     }
+    site.pass(MINUTE);
+    assert!(site.alerts_of("Dns").is_empty(), "no traffic change waits, and nothing has failed");
 }
 
 #[test]
