@@ -325,8 +325,7 @@ fn an_exclusive_service_gets_a_switchover() {
     resolves_to(sandbox, EU);
     assert_eq!(sandbox.run("failover shop").status.code(), Some(64), "scripts need --yes");
     prints(sandbox, "failover shop --for 1h", 64, &["does not expire"]);
-    let expected =
-        ["switch the writer over to pool us", "s] switching shop over to pool us", "TTL of 0,"];
+    let expected = ["switch the writer over to pool us", "from pool eu to pool us", "TTL of 0,"];
     prints(sandbox, "failover shop", 0, &expected);
     prints(sandbox, "status shop", 0, &["TTL 0s"]);
     prints(sandbox, "explain shop", 0, &["TTL 0s"]);
