@@ -48,6 +48,7 @@ def isolate() -> None:
         "PYTHONDONTWRITEBYTECODE": "1",
         "PYTHONPATH": str(ROOT / "target/xds-protos"),
         "GRPC_ENABLE_FORK_SUPPORT": "0",
+        "GRPC_CLIENT_CHANNEL_BACKUP_POLL_INTERVAL_MS": "200",
         "PATH": f"{ROOT}/target/venv/bin:/usr/sbin:/usr/bin:/sbin:/bin",
         "HOLDFAST_BIN": os.path.abspath(os.environ.get("HOLDFAST_BIN", ROOT / "target/debug/holdfast")),
     }

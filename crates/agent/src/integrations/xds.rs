@@ -30,6 +30,8 @@ const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { total: 4096, local: 64, per_address: 1024 };
 /// Time for which a connection may be silent, which is longer than the server's pings take.
 const SILENCE: Duration = Duration::from_secs(45);
+/// gRPC's own limit. While all its calls fail, a Python client polls its sockets only every 5 s.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// What `doctor` reports of xDS.
 #[derive(Debug, Default)]
@@ -104,6 +106,7 @@ impl XdsListener {
                 );
             }
         };
+        let tls = tls.with_handshake_timeout(HANDSHAKE_TIMEOUT);
         let mut connections = pin!(tls.clone().secure(listener.incoming()));
         while let Some(accepted) = connections.next().await {
             let Ok(connection) = accepted else { continue };

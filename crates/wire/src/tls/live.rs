@@ -47,6 +47,7 @@ pub struct ServerTls {
     source: Source,
     desk: Option<Arc<dyn JoinDesk>>,
     optional_certificates: bool,
+    handshake_timeout: Duration,
 }
 
 #[derive(Debug, Clone)]
@@ -139,7 +140,12 @@ impl LiveTls {
     /// For servers.
     pub fn server(&self) -> ServerTls {
         let source = Source::Live(self.trust.subscribe(), self.seen.clone());
-        ServerTls { source, desk: None, optional_certificates: false }
+        ServerTls {
+            source,
+            desk: None,
+            optional_certificates: false,
+            handshake_timeout: HANDSHAKE_TIMEOUT,
+        }
     }
 
     /// For clients.
@@ -170,7 +176,12 @@ impl ServerTls {
 
     /// One that is renewed elsewhere.
     pub(super) fn following(config: watch::Receiver<Arc<ServerConfig>>) -> Self {
-        Self { source: Source::Plain(config), desk: None, optional_certificates: false }
+        Self {
+            source: Source::Plain(config),
+            desk: None,
+            optional_certificates: false,
+            handshake_timeout: HANDSHAKE_TIMEOUT,
+        }
     }
 
     /// The same, and clients may connect without a certificate if this comes from a [`LiveTls`].
@@ -179,6 +190,12 @@ impl ServerTls {
     #[must_use]
     pub fn with_optional_certificates(self) -> Self {
         Self { optional_certificates: true, ..self }
+    }
+
+    /// Sets the time within which a client must complete its handshake.
+    #[must_use]
+    pub fn with_handshake_timeout(self, handshake_timeout: Duration) -> Self {
+        Self { handshake_timeout, ..self }
     }
 
     /// The same, and machines without a certificate can redeem join tokens at this desk.
@@ -269,7 +286,7 @@ impl ServerTls {
         self,
         connection: IO,
     ) -> Option<Secured<IO>> {
-        let until = Instant::now() + HANDSHAKE_TIMEOUT;
+        let until = Instant::now() + self.handshake_timeout;
         let hello = LazyConfigAcceptor::new(Acceptor::default(), connection);
         let start = timeout_at(until, hello).await.ok()?.ok()?;
         let (trust, seen) = match self.source {
