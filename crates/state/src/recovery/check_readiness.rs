@@ -86,7 +86,9 @@ impl State {
         let mut events = work.happenings.iter().map(|(_, happening)| &happening.event);
         events.any(|event| !matches!(event, Event::CommandRefused { .. }))
             || match &work.entry.command {
-                Command::ReportConditions { .. } | Command::ReportHeadroom { .. } => true,
+                Command::ReportConditions { .. }
+                | Command::ReportHeadroom { .. }
+                | Command::RecordDelivery(_) => true,
                 Command::ChangeCall { id, .. } | Command::ChangeGuardCall { id, .. } => {
                     self.data.calls.tests.back().is_some_and(|test| test.id == *id)
                 }

@@ -248,3 +248,13 @@ fn a_written_failover_is_no_outage_although_a_later_change_lags() {
     assert_eq!(site.lagging_provider(), Some("corp"));
     assert_eq!(site.provider_outage_and_readiness().0, Outage::None);
 }
+
+#[test]
+fn a_plan_is_not_ready_while_its_provider_fails() {
+    let mut site = Site::delivered(&["db"]);
+    site.plan("away", json!({ "services": ["db"], "steps": [{ "type": "switch" }] }));
+    site.pass(MINUTE);
+    site.deliver(Some(LagCause::Rejected), Vec::new());
+    site.pass(5 * SECOND);
+    assert!(site.alert_text("PlanNotReady/away").ends_with("corp would not follow: REFUSED"));
+}
