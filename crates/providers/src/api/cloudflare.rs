@@ -6,6 +6,7 @@
 //! Only some plans allow a TTL below 60 s. If `min_ttl` is lower, the fence is written with it, so
 //! the first write shows whether the zone accepts it. If not, all TTLs are raised.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::http::{Http, failure, unreadable};
-use super::{Connections, Cursor, Failure, Found, Limits, Page, Provider};
+use super::{Connections, Cursor, Failure, FailureKind, Found, Limits, Page, Provider};
 use crate::records::{CLOUDFLARE_MIN_TTL, Change, Feature, Kind, Record};
 
 const PUBLIC: &str = "https://api.cloudflare.com/client/v4";
@@ -29,6 +30,8 @@ const PER_PAGE: usize = 5000;
 const AUTOMATIC: u32 = 1;
 /// The TTL that resolvers get for an automatic one.
 const AUTOMATIC_SECONDS: u32 = 300;
+/// The longest that a write waits to learn which of its names are proxied.
+const PROXY_LOOKUP_LIMIT: Duration = Duration::from_secs(3);
 
 pub(super) struct Cloudflare {
     http: Http,
@@ -85,6 +88,40 @@ impl Cloudflare {
         })
     }
 
+    /// Keeps a proxy that was turned on since the last read. A patch keeps it anyway, but the
+    /// deletion of a proxied record would expose the origin.
+    ///
+    /// A failover must not depend on reads, so only throttling is an error.
+    async fn keep_new_proxies(&self, changes: &mut [Change]) -> Result<(), Failure> {
+        let names = names_losing_unproxied_records(changes);
+        let mut filter = vec![("proxied".to_owned(), "true".to_owned())];
+        match names.first() {
+            None => return Ok(()),
+            Some(name) if names.len() == 1 => {
+                filter.push(("name.exact".into(), name.as_str().into()))
+            }
+            Some(_) => {}
+        }
+        let mut cursor = Cursor::new();
+        let mut may_retry = true;
+        loop {
+            match self.list([filter.clone(), cursor.clone()].concat()).await {
+                Ok(page) => {
+                    copy_proxies(&page.records, changes);
+                    if page.next.is_empty() {
+                        return Ok(());
+                    }
+                    cursor = page.next;
+                }
+                Err(failure) if matches!(failure.kind, FailureKind::Throttled(_)) => {
+                    return Err(failure);
+                }
+                Err(_) if may_retry => may_retry = false,
+                Err(_) => return Ok(()),
+            }
+        }
+    }
+
     async fn post(&self, changes: &mut [Change]) -> Result<FileAnswer, Failure> {
         let mut batch = Batch::default();
         for change in changes {
@@ -137,6 +174,26 @@ impl Listed {
             handle: self.id,
             feature: self.proxied.then_some(Feature::Proxied),
         })
+    }
+}
+
+fn names_losing_unproxied_records(changes: &[Change]) -> BTreeSet<DnsName> {
+    changes
+        .iter()
+        .filter(|change| change.kind != Kind::Txt && change.shrinks())
+        .filter(|change| change.before.as_ref().is_some_and(|set| !set.is_proxied))
+        .map(|change| change.name.clone())
+        .collect()
+}
+
+/// Proxies the new sets at every name that has a proxied record.
+fn copy_proxies(records: &[Record], changes: &mut [Change]) {
+    for record in records.iter().filter(|record| record.feature == Some(Feature::Proxied)) {
+        let at_name = changes.iter_mut().filter(|change| change.name == record.name);
+        for set in at_name.filter_map(|change| change.after.as_mut()) {
+            set.is_proxied = true;
+            set.ttl = 0;
+        }
     }
 }
 
@@ -228,6 +285,8 @@ impl Provider for Cloudflare {
     }
 
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
+        let lookup = tokio::time::timeout(PROXY_LOOKUP_LIMIT, self.keep_new_proxies(changes));
+        lookup.await.unwrap_or(Ok(()))?;
         let answer = self.post_with_accepted_ttl(changes).await?;
         let said: Value = self.parse(&answer)?;
         let sets = changes.iter_mut().filter_map(|change| change.after.as_mut());
@@ -264,6 +323,25 @@ mod tests {
                 .map(move |it| format!("{verb} {}{}", text(it, "id"), text(it, "content")))
         });
         words.collect::<Vec<_>>().join(", ")
+    }
+
+    #[test]
+    fn a_change_of_type_keeps_a_proxy_that_the_plan_did_not_know() {
+        let name: DnsName = "www.example.com".parse().expect("a name");
+        let set = Some(RecordSet::new(60, ["a".to_owned()]));
+        let mut changes = [
+            Change { name: name.clone(), kind: Kind::A, before: set.clone(), after: None },
+            Change { name: name.clone(), kind: Kind::Cname, before: None, after: set },
+        ];
+        assert_eq!(names_losing_unproxied_records(&changes), BTreeSet::from([name]));
+        for proxied in [false, true] {
+            let listed = json!({
+                "id": "A", "name": "www.example.com", "type": "A", "ttl": 1, "proxied": proxied,
+            });
+            let listed: Listed = serde_json::from_value(listed).expect("readable");
+            copy_proxies(listed.into_record().as_slice(), &mut changes);
+            assert_eq!(changes[1].after.as_ref().map(|set| set.is_proxied), Some(proxied));
+        }
     }
 
     #[test]

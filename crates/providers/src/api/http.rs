@@ -42,6 +42,9 @@ impl Http {
         url.set_path(&format!("{}{suffix}", self.base.path()));
         if !query.is_empty() {
             url.query_pairs_mut().extend_pairs(query);
+            // A set identifier may have spaces, which AWS signs as `%20`.
+            let encoded = url.query().map(|query| query.replace('+', "%20"));
+            url.set_query(encoded.as_deref());
         }
         url
     }

@@ -50,7 +50,12 @@ impl Layout<'_> {
     pub(super) fn alias(&self, host: &DnsName) -> Option<Destination> {
         let present =
             self.present_alias(host, Kind::A).or_else(|| self.present_alias(host, Kind::Aaaa));
-        present.cloned().or_else(|| {
+        let mut present = present.cloned();
+        if let Some(Destination::Alias { evaluates_health, .. }) = &mut present {
+            // Route 53 would move traffic on its own, even to a drained pool with weight 0.
+            *evaluates_health &= !self.is_weighted();
+        }
+        present.or_else(|| {
             let zone_id = self.provider.alias_zone(host)?.to_owned();
             Some(Destination::Alias {
                 host: host.as_str().to_owned(),

@@ -129,13 +129,13 @@ impl Site {
     }
 }
 
-fn alias(host: &str, weight: Option<(&str, u8)>) -> Route {
+fn alias(host: &str, weight: Option<(&str, u8)>, evaluates_health: bool) -> Route {
     Route {
         weight: weight.map(|(identifier, value)| Weight { identifier: identifier.into(), value }),
         destination: Destination::Alias {
             host: host.into(),
             zone_id: "Z2".into(),
-            evaluates_health: true,
+            evaluates_health,
         },
     }
 }
@@ -262,7 +262,7 @@ fn hosts_in_alias_zones_become_aliases_for_their_address_families() {
 
 #[test]
 fn an_adopted_alias_stays_until_a_failover_to_a_host_without_a_zone_id() {
-    let present = RecordSet::routed(Kind::A, vec![alias("dualstack.eu.lb.test", None)]);
+    let present = RecordSet::routed(Kind::A, vec![alias("dualstack.eu.lb.test", None, true)]);
     let mut site = Site::new(&json!({}), HOSTS).with(Kind::A, present);
     assert_eq!(site.serve([1, 0]), "A alias dualstack.eu.lb.test (TTL 60)");
     site.assert_state(NameState::InSync, "a failover to us.lb.test replaces the alias");
@@ -270,14 +270,17 @@ fn an_adopted_alias_stays_until_a_failover_to_a_host_without_a_zone_id() {
 }
 
 #[test]
-fn adopted_weighted_aliases_change_only_their_weights() {
-    let sets = |blue, green| {
-        let routes =
-            vec![alias(HOSTS[0], Some(("blue", blue))), alias(HOSTS[1], Some(("green", green)))];
+fn adopted_weighted_aliases_keep_their_identifiers_and_stop_evaluating_health() {
+    let sets = |blue, green, evaluates| {
+        let routes = vec![
+            alias(HOSTS[0], Some(("blue", blue)), evaluates),
+            alias(HOSTS[1], Some(("green", green)), evaluates),
+        ];
         RecordSet::routed(Kind::A, routes)
     };
-    let mut site = Site::new(&json!({}), HOSTS).with(Kind::A, sets(100, 0));
-    for (weights, expected) in [([75, 25], sets(3, 1)), ([0, 1], sets(0, 1)), ([1, 0], sets(1, 0))]
+    let mut site = Site::new(&json!({}), HOSTS).with(Kind::A, sets(100, 0, true));
+    for (weights, expected) in
+        [([75, 25], sets(3, 1, false)), ([0, 1], sets(0, 1, false)), ([1, 0], sets(1, 0, false))]
     {
         site.serve(weights);
         assert_eq!(site.zone.get(&site.service.dns.name, Kind::A), Some(&expected));
