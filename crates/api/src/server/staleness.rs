@@ -69,6 +69,7 @@ fn end_of_watch() -> Status {
 /// Returns `true` for a watch that has to end when contact is lost.
 fn ends_without_quorum(request: &Request<Body>) -> bool {
     match request.uri().path().strip_prefix("/holdfast.v1.") {
+        Some("AuditService/TailRecords") if is_from_cli(request.headers()) => false,
         Some(
             "AuditService/TailRecords"
             | "RegistryService/WatchServices"
@@ -78,6 +79,13 @@ fn ends_without_quorum(request: &Request<Body>) -> bool {
         Some("AuthorizationService/WatchAuthorization" | "HookService/WatchGuardCalls") => true,
         _ => false,
     }
+}
+
+/// Recognizes the CLI of 0.2.0, which cannot send [`ALLOW_STALE_METADATA`]. It leaves a stale agent
+/// by itself, and would exit if every agent refused it.
+fn is_from_cli(headers: &HeaderMap) -> bool {
+    headers.contains_key("x-request-id")
+        && headers.get("user-agent").is_some_and(|agent| agent.as_bytes().starts_with(b"tonic/"))
 }
 
 fn until_contact_lost(body: Body, group: Arc<dyn Consensus>) -> Body {

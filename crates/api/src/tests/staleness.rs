@@ -147,3 +147,13 @@ async fn clients_can_accept_stale_state_except_of_leases_and_hook_calls() {
     let response = client.list_approvals(request).await.expect("it needs no quorum");
     assert!(response.metadata().contains_key(STALE_METADATA));
 }
+
+#[tokio::test]
+async fn a_released_cli_keeps_following_the_audit_log() {
+    let node = Node::start().await;
+    isolate(&node);
+    let mut request = Request::new(());
+    request.metadata_mut().insert("x-request-id", "1".parse().expect("ASCII"));
+    let response = open(&node, "AuditService/TailRecords", request).await.expect("it opens");
+    assert!(response.metadata().contains_key(STALE_METADATA));
+}
