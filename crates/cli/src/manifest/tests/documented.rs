@@ -68,6 +68,8 @@ fn a_block_is_found_with_its_line() {
 /// A key as the page on manifests writes it: policies and routes stand in one another, and are told once.
 pub(super) fn plain(key: &str) -> String {
     let key = key.trim_start_matches("spec.").trim_start_matches("routes[].");
+    // The keys of this table are the user's domain names.
+    let key = if key.starts_with("alias_zones.") { "alias_zones" } else { key };
     let mut plain = key.replace("http_version.1.1", "http_version");
     for (stage, told) in [
         (".geo.then.", "."),
