@@ -142,9 +142,11 @@ impl Cloudflare {
         if answer.status != 400 || ttl == CLOUDFLARE_MIN_TTL {
             return Ok(answer);
         }
+        // The wording is not part of the API, so it only decides whether the low TTL is tried again.
+        let names_ttl = answer.body.windows(3).any(|text| text.eq_ignore_ascii_case(b"ttl"));
         set_lowest_ttl(changes, CLOUDFLARE_MIN_TTL);
         let answer = self.post(changes).await?;
-        if answer.status == 200 {
+        if answer.status == 200 && names_ttl {
             lowest.store(CLOUDFLARE_MIN_TTL, Ordering::Relaxed);
         }
         Ok(answer)
