@@ -273,7 +273,9 @@ fn route53_and_cloudflare_end_with_the_newest_decision_despite_throttling_and_la
         clouds.await_shop(US)?;
         scene.eu.revive()?;
         clouds.await_shop(EU)?;
-        scene.cluster.cli(&["service", "delete", "shop", "--yes"])?.ok()?;
+        let deleted = scene.cluster.cli(&["service", "delete", "shop", "--yes", "-o", "table"])?;
+        let output = format!("{}{}", deleted.stdout, deleted.stderr);
+        ensure!(output.contains("is orphaned at dnsprovider route53"), "{output}");
         await_status(scene, &["0 of 1", "orphaned"])?;
         clouds.await_shop(EU)?;
         Ok(clouds)

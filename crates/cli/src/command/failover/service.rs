@@ -8,6 +8,8 @@ mod outage;
 mod owners;
 mod urgency;
 
+use std::time::Duration;
+
 pub(crate) use holdfast_present::service::{address, kind, policy};
 use holdfast_types::ServiceId;
 use holdfast_types::spec::{Prefix, Service};
@@ -214,16 +216,35 @@ pub(crate) async fn delete(
     rpc!(client.settle(format!("delete service {service}")), registry.delete_service(message)).await
 }
 
+/// Returns a warning for each DNS provider that writes a service; `None` if it cannot be read promptly.
+async fn orphan_warnings(client: &Client, service: &ServiceId) -> Option<Vec<String>> {
+    const TIME_LIMIT: Duration = Duration::from_secs(2);
+    let consistency = pb::Consistency::Linearizable as i32;
+    let message = pb::GetServiceRequest { service: service.to_string(), consistency };
+    let request = rpc!(client.call("read the service"), registry.get_service(message));
+    let entry = tokio::time::timeout(TIME_LIMIT, request).await.ok()?.ok()?.service?;
+    let name = entry.spec?.dns?.name;
+    let warnings = entry.status?.deliveries.into_iter().map(|delivery| {
+        format!(
+            "{name} is orphaned at dnsprovider {}, so its records stay and no longer fail over; \
+             delete them and the TXT record _holdfast.{name} before you release their addresses",
+            delivery.provider
+        )
+    });
+    Some(warnings.collect())
+}
+
 async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
     let service = &args.service;
     session.confirm(&format!("delete service {service}"))?;
+    let orphans = Box::pin(orphan_warnings(&session.client()?, service)).await.unwrap_or_default();
     let client = args.note.on(session.client()?).await?;
     let answer = delete(&client, service, args.if_revision, client.request_id()).await?;
     let text = format!("service {service} deleted (index {})", answer.index);
     let trial = Trial::of(&client, &args.note).await;
     let page = history::unconfirmed::line(json::of(&answer), text, trial.as_ref());
     let warning = crate::command::resources::drift::warning(&client, answer.index);
-    session.finish(&page.warnings(warning))
+    session.finish(&page.warnings(warning).warnings(orphans))
 }
 
 /// The explanation of a service, and of its answer to the clients of a network.
