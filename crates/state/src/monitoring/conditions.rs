@@ -277,7 +277,8 @@ impl OfService<'_> {
             let has_moved = delivery.accepted_epoch != service.epoch;
             let reported = delivery.problem(&self.data.failing_providers).map(|it| it.cause);
             let cause = reported.or(has_moved.then_some(LagCause::Pending));
-            if let Some(cause) = cause.filter(|cause| *cause != LagCause::Held) {
+            let has_lost = delivery.accepted_index > 0 && !has_moved;
+            if let Some(cause) = cause.filter(|cause| has_lost || *cause != LagCause::Held) {
                 let provider = delivery.provider.as_str();
                 let labels = [("provider", provider), ("cause", cause.label())];
                 self.holds(AlertFamily::DnsProviderLags, provider, &labels);

@@ -5,7 +5,7 @@ use holdfast_failover::outages::Outage;
 
 use super::*;
 use crate::analysis::advice::advice;
-use crate::analysis::summary::Summarizer;
+use crate::analysis::summary::{DeliverySummary, Summarizer};
 use crate::recovery::drill::{DrillChange, DrillOutcome, DrillSight};
 
 fn external(name: &str) -> Service {
@@ -67,6 +67,12 @@ impl Site {
         let status = view.services.get(&named::<ServiceId>("db")).expect("declared");
         let summary = Summarizer::new(&view, self.now, true).summarize(status);
         (summary.deliveries[0].outage(), summary.failover.describe())
+    }
+
+    fn provider_is_behind(&mut self) -> bool {
+        let view = self.state.view();
+        let status = view.services.get(&named::<ServiceId>("db")).expect("declared");
+        DeliverySummary::all(&view, status)[0].is_behind()
     }
 
     fn drill_the_switch(&mut self) -> Command {
@@ -257,4 +263,31 @@ fn a_plan_is_not_ready_while_its_provider_fails() {
     site.deliver(Some(LagCause::Rejected), Vec::new());
     site.pass(5 * SECOND);
     assert!(site.alert_text("PlanNotReady/away").ends_with("corp would not follow: REFUSED"));
+}
+
+#[test]
+fn a_failing_provider_is_behind_as_soon_as_it_lacks_any_change() {
+    for cause in [LagCause::Unreachable, LagCause::Throttled, LagCause::Rejected] {
+        let mut site = Site::with([external("db")].into());
+        site.provider("corp", false);
+        assert!(!site.provider_is_behind());
+        site.deliver(Some(cause), Vec::new());
+        assert!(site.provider_is_behind());
+        site.deliver(Some(cause), [accepted("db", MINUTE)].into());
+        assert!(!site.provider_is_behind());
+    }
+}
+
+#[test]
+fn held_records_alert_only_if_they_replaced_the_accepted_answer() {
+    let mut site = Site::delivered(&["db", "web"]);
+    site.see("web", &["eu"], ObserverState::Down);
+    let lag = Some(DeliveryProblem::new(LagCause::Held, "paused"));
+    let held = |name| DeliveryReport { lag: lag.clone(), ..accepted(name, MINUTE) };
+    site.deliver(None, [held("db"), held("web")].into());
+    assert!(site.provider_is_behind());
+    site.pass(MINUTE);
+    assert_eq!(site.alerts_of("Dns"), ["DnsProviderLags/db:corp"]);
+    site.accept();
+    assert!(site.alerts_of("Dns").is_empty());
 }
