@@ -18,6 +18,7 @@ mod dry;
 mod evacuation;
 mod gates;
 mod history;
+mod left_behind;
 mod lower_ttl;
 mod moves;
 mod premises;
@@ -143,7 +144,11 @@ impl State {
     /// Begins the next steps of a run without open ones, or ends it. Returns `false` if it pauses.
     fn go_on(&mut self, work: &mut ApplyContext<'_>, run: &mut PlanRun) -> bool {
         let next = match run.heading {
-            None => next_steps(run, self.data.at),
+            None => {
+                let next = next_steps(run, self.data.at);
+                left_behind::fail_if_exhausted(run, &next);
+                if run.heading.is_none() { next } else { Vec::new() }
+            }
             Some(RunState::RolledBack) => next_undo(run).into_iter().collect(),
             Some(_) => Vec::new(),
         };
@@ -230,13 +235,15 @@ impl State {
         let is_whole = step.once || step.r#type.is_for_all() || run.targets.is_empty();
         let skips = step.ungraceful == Ungraceful::Skip && !record.undo;
         let spared = take(&mut record.spared);
+        let left = left_behind::services(run);
         for id in takers {
             let Some(target) = run.targets.get_mut(&id) else { continue };
             target.ungraceful = run.ungraceful || self.are_down(&id, &target.from);
             if is_whole {
                 continue;
             }
-            if skips && target.ungraceful || spared.binary_search(&id).is_ok() {
+            let is_left = !record.undo && left.contains(&id);
+            if is_left || skips && target.ungraceful || spared.binary_search(&id).is_ok() {
                 record.spared.push(id);
             } else {
                 record.tasks.push(StepTask { service: Some(id), ..StepTask::default() });
@@ -283,11 +290,14 @@ impl State {
             self.end_step(work, run, place, StepState::Done, String::new());
         } else if has_failed {
             self.fail_step(work, run, place, problem, false);
+        } else if self.providers_delay_others(run, place) {
+            self.leave_behind(work, run, place, problem);
         } else if is_late {
             let late = format!("not done after {}", Period(step.timeout()));
             let problem = if problem.is_empty() { late } else { format!("{late}: {problem}") };
             self.fail_step(work, run, place, problem, true);
-        } else if record.state != StepState::Waiting {
+        } else if run.steps[place].state != StepState::Waiting {
+            let record = &mut run.steps[place];
             let is_held = record.tasks.iter().any(|task| !task.failed && !task.problem.is_empty());
             let state = if is_held { StepState::Blocked } else { StepState::Running };
             record.note = problem;

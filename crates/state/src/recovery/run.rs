@@ -262,7 +262,8 @@ pub struct StepRecord {
     pub child: Option<RunId>,
     /// Tasks that are not done.
     pub tasks: Vec<StepTask>,
-    /// Services whose hook was never called, so that there is nothing to undo.
+    /// Services whose hook was never called, so that there is nothing to undo. In a step that
+    /// waited for DNS providers, the services without which the run continued.
     pub spared: Vec<ServiceId>,
 }
 

@@ -27,7 +27,7 @@ use crate::recovery::run::{PlanRun, RunState, StepState};
 /// Time for which a lag that has passed its gate counts.
 const LAG_COUNTS_FOR: Duration = Duration::from_secs(30);
 
-fn has_effect(step: &PlanStep) -> bool {
+pub(super) fn has_effect(step: &PlanStep) -> bool {
     moves_clients(step) || matches!(step.r#type, StepType::Hook | StepType::Plan)
 }
 

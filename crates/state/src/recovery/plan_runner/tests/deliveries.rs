@@ -75,6 +75,22 @@ impl Site {
         DeliverySummary::all(&view, status)[0].is_behind()
     }
 
+    /// Moves `db`, whose provider does not follow, and then `web`, which has no provider.
+    fn in_two_waves(source: ObserverState, steps: Value) -> Self {
+        let mut site = Self::with([external("db"), declared("web")].into());
+        site.provider("corp", false);
+        site.accept();
+        site.pass(5 * MINUTE);
+        site.see("db", &["eu"], source);
+        let mut plan =
+            json!({ "services": ["db", "web"], "from": "eu", "to": "us", "wave_size": 1 });
+        plan["steps"] = steps;
+        site.plan("away", plan);
+        site.start(RunOf::Plan(named("away"))).expect("possible");
+        site.pass(8 * MINUTE);
+        site
+    }
+
     fn drill_the_switch(&mut self) -> Command {
         self.plan("away", json!({ "services": ["db"], "steps": [{ "type": "switch" }] }));
         let drill = json!({ "plan": "away", "duration": "2m" });
@@ -290,4 +306,40 @@ fn held_records_alert_only_if_they_replaced_the_accepted_answer() {
     assert_eq!(site.alerts_of("Dns"), ["DnsProviderLags/db:corp"]);
     site.accept();
     assert!(site.alerts_of("Dns").is_empty());
+}
+
+#[test]
+fn an_urgent_run_moves_the_others_and_calls_no_hook_for_an_undelivered_service() {
+    let own = json!({ "type": "hook", "hook": "pg", "action": "shrink", "services": ["db"] });
+    let shared = json!({ "type": "hook", "hook": "pg", "action": "shrink", "once": true });
+    for shrink in [own, shared] {
+        let steps = json!([{ "type": "switch" }, { "type": "wait_ttl" }, shrink]);
+        let site = Site::in_two_waves(ObserverState::Down, steps);
+        assert_eq!(site.serves("web"), "us");
+        site.is(RunState::Failed, "db: DNS provider corp has not accepted");
+        let mut hooks = site.run(1).steps.iter().filter(|it| it.step == 2);
+        assert!(hooks.all(|it| it.state == StepState::Skipped));
+    }
+}
+
+#[test]
+fn a_provider_delays_later_waves_only_without_an_outage() {
+    for kind in ["wait_ttl", "verify"] {
+        for (source, pool) in [(ObserverState::Up, "eu"), (ObserverState::Down, "us")] {
+            let site = Site::in_two_waves(source, json!([{ "type": "switch" }, { "type": kind }]));
+            assert_eq!(site.serves("web"), pool, "{kind}");
+        }
+    }
+}
+
+#[test]
+fn an_urgent_run_waits_for_a_provider_that_delays_no_other_service() {
+    let mut site = Site::delivered(&["db"]);
+    site.see("db", &["eu"], ObserverState::Down);
+    site.go(json!([{ "type": "switch" }, { "type": "wait_ttl" }]));
+    site.pass(5 * MINUTE);
+    site.is(RunState::Blocked, "corp");
+    site.accept();
+    site.pass(2 * MINUTE);
+    site.is(RunState::Succeeded, "");
 }
