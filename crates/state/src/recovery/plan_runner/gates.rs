@@ -217,7 +217,11 @@ impl State {
         let (at, hold) = (self.data.at, turn.step.hold());
         let watched_again = self.trusted_from() + hold.min(WATCHED_AGAIN);
         let until = turn.task.until.unwrap_or(at + hold).max(watched_again);
-        turn.task.until = Some(until);
+        // The time counts from when the DNS providers have accepted the run's move.
+        let has_moved = turn.target().is_some_and(|target| target.before.is_some());
+        let undelivered =
+            self.await_delivery(turn).filter(|_| has_moved && turn.task.until.is_none());
+        turn.task.until = undelivered.is_none().then_some(until);
         if self.are_down(&id, core::slice::from_ref(&to)) {
             return Progress::Failed(format!("pool {to} is down"));
         }
@@ -229,8 +233,11 @@ impl State {
                     return Progress::Failed(format!("errors are at {errors}, above {limit}"));
                 }
                 Ok(_) => {}
-                Err(progress) => return progress,
+                Err(progress) => return undelivered.unwrap_or(progress),
             }
+        }
+        if let Some(progress) = undelivered {
+            return progress;
         }
         self.check_up(&id, &to).map_or_else(Progress::Held, |()| done_if(until <= at))
     }

@@ -343,3 +343,20 @@ fn an_urgent_run_waits_for_a_provider_that_delays_no_other_service() {
     site.pass(2 * MINUTE);
     site.is(RunState::Succeeded, "");
 }
+
+#[test]
+fn a_watch_counts_from_when_the_provider_accepts_the_move() {
+    let bake = json!([{ "type": "switch" }, { "type": "bake", "duration": "1m" }]);
+    let ramp = json!([{ "type": "ramp", "shares": [100], "every": "1m" }]);
+    for steps in [bake, ramp] {
+        let mut site = Site::delivered(&["db"]);
+        site.go(steps);
+        site.pass(5 * MINUTE);
+        site.is(RunState::Blocked, "corp");
+        site.accept();
+        site.pass(59 * SECOND);
+        site.is(RunState::Running, "");
+        site.pass(2 * SECOND);
+        site.is(RunState::Succeeded, "");
+    }
+}
