@@ -1,6 +1,6 @@
 //! The state of one aggregated stream, without its I/O.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,6 +28,9 @@ const MAX_SUBSCRIPTIONS: usize = 1_000_000;
 const REPORT_AFTER: Duration = Duration::from_secs(3);
 /// Age of a stream from which an agent that is stale or behind sends its client to another.
 pub(crate) const REDIRECT_AFTER: Duration = Duration::from_secs(15);
+/// The same if only some regional services are stale. A lost region is stale at every agent, and
+/// should rarely interrupt the updates of other groups.
+pub(crate) const PARTLY_STALE_REDIRECT_AFTER: Duration = Duration::from_secs(60);
 
 /// What all streams of an agent share.
 #[derive(Debug)]
@@ -130,27 +133,30 @@ impl Session {
             self.served_at = Instant::now();
         }
         let is_behind = self.served_at.elapsed() >= REDIRECT_AFTER;
-        if is_behind || self.started.elapsed() >= REDIRECT_AFTER && self.is_stale() {
+        if is_behind || self.max_age().is_some_and(|age| self.started.elapsed() >= age) {
             return Err(self.redirect());
         }
         Ok(())
     }
 
-    /// Returns `true` if the client's global services are stale here, or all of its services.
-    ///
-    /// A lost region is stale at every agent, and must not interrupt the updates of other groups.
-    fn is_stale(&self) -> bool {
+    /// Returns the age at which the stream ends, if any of the client's services is stale here.
+    fn max_age(&self) -> Option<Duration> {
         let stale = self.client.stale_groups();
         if stale.is_empty() {
-            return false;
+            return None;
         }
         let names = self.subscriptions.values().flat_map(Subscription::names);
-        let entries = names.map(|id| self.catalog.services.get(id));
-        let mut groups = entries.map(|entry| entry.map_or(GroupId::GLOBAL, |entry| entry.group));
-        if groups.clone().min().is_none_or(|group| group == GroupId::GLOBAL) {
-            return stale.contains(&GroupId::GLOBAL);
+        let entries = names.filter_map(|id| self.catalog.services.get(id));
+        let mut groups: BTreeSet<GroupId> = entries.map(|entry| entry.group).collect();
+        if groups.is_empty() {
+            groups.insert(GroupId::GLOBAL);
         }
-        groups.all(|group| stale.contains(&group))
+        let followed = groups.len();
+        groups.retain(|group| stale.contains(group));
+        if groups.len() == followed || groups.contains(&GroupId::GLOBAL) {
+            return Some(REDIRECT_AFTER);
+        }
+        (!groups.is_empty()).then_some(PARTLY_STALE_REDIRECT_AFTER)
     }
 
     fn redirect(&self) -> Status {

@@ -17,7 +17,7 @@ use tonic::{Code, Status};
 use crate::catalog::Catalog;
 use crate::messages as pb;
 use crate::resources::Kind::{self, Cluster, Endpoints, Listener, Route};
-use crate::session::{MAX_STREAMS, REDIRECT_AFTER, Session, Shared};
+use crate::session::{MAX_STREAMS, PARTLY_STALE_REDIRECT_AFTER, REDIRECT_AFTER, Session, Shared};
 use crate::subscription::MAX_NAMES;
 use crate::{AgentState, Client, Problems};
 
@@ -286,14 +286,14 @@ async fn a_client_is_sent_elsewhere_by_an_agent_that_stays_behind_or_without_a_q
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_stream_ends_only_if_its_global_services_or_all_its_services_are_stale() {
+async fn a_stream_ends_if_any_of_its_services_is_stale() {
     let mail: &[&str] = &["mail"];
     for (names, stale, ends) in [
-        (BOTH, None, false),
-        (BOTH, Some(GroupId::GLOBAL), true),
-        (BOTH, Some(REGION), false),
-        (mail, Some(GroupId::GLOBAL), false),
-        (mail, Some(REGION), true),
+        (BOTH, None, [false, false]),
+        (BOTH, Some(GroupId::GLOBAL), [true, true]),
+        (BOTH, Some(REGION), [false, true]),
+        (mail, Some(GroupId::GLOBAL), [false, false]),
+        (mail, Some(REGION), [true, true]),
     ] {
         let mut agent = Agent::new();
         agent.subscribe(Endpoints, names, "");
@@ -301,7 +301,9 @@ async fn a_stream_ends_only_if_its_global_services_or_all_its_services_are_stale
         tokio::time::advance(REDIRECT_AFTER).await;
         agent.has_quorum = false;
         agent.client.stale.lock().expect("not poisoned").extend(stale);
-        assert_eq!(agent.try_publish().is_err(), ends, "{names:?} with {stale:?}");
+        let ends_early = agent.try_publish().is_err();
+        tokio::time::advance(PARTLY_STALE_REDIRECT_AFTER).await;
+        assert_eq!([ends_early, agent.try_publish().is_err()], ends, "{names:?} with {stale:?}");
     }
 }
 
