@@ -109,6 +109,16 @@ impl Layout<'_> {
                 routes.push(Route { weight: Some(Weight { identifier, value }), destination });
             }
         }
+        // Route 53 may reject a new standby, so that is added only after traffic has moved.
+        let present = self.present_routes(kind);
+        if !serving(kind, present).has_same_targets(&serving(kind, &routes)) {
+            let is_present = |route: &Route| {
+                present
+                    .iter()
+                    .any(|it| it.destination.values(kind) == route.destination.values(kind))
+            };
+            routes.retain(|route| route.share() > 0 || is_present(route));
+        }
         RecordSet::routed(kind, routes)
     }
 
@@ -134,6 +144,11 @@ impl Layout<'_> {
             format!("{IDENTIFIER_PREFIX}{}", HEXLOWER.encode(&hash[..6]))
         })
     }
+}
+
+/// Returns the set of the routes that have a positive weight.
+fn serving(kind: Kind, routes: &[Route]) -> RecordSet {
+    RecordSet::routed(kind, routes.iter().filter(|route| route.share() > 0).cloned().collect())
 }
 
 /// Scales a share to a weight from 1 to 255. It is exact if the largest share fits.

@@ -303,3 +303,14 @@ fn weighted_sets_express_a_shift_and_never_round_a_share_to_zero() {
         assert!(!site.serve([0, 1]).contains(addresses[0]));
     }
 }
+
+#[test]
+fn a_new_standby_alias_is_written_after_a_move_and_not_with_it() {
+    let keys = json!({ "weighted": [SHOP], "alias_zones": { "lb.test": "Z2" } });
+    let mut site = Site::new(&keys, HOSTS).with(Kind::A, RecordSet::new(30, [IPS[0].to_owned()]));
+    for change in site.plan([0, 1]).changes {
+        assert!(!change.to_string().contains(HOSTS[0]), "{change}");
+        site.zone.apply(change);
+    }
+    assert!(site.serve([0, 1]).contains("alias eu.lb.test weight 0"));
+}
