@@ -82,6 +82,13 @@ impl Cadence {
         now + part(self.seeds.own, self.interval.min(FIRST_WITHIN))
     }
 
+    /// As [`Self::first`], but on a grid, so that new targets with equal seeds are due together.
+    pub(crate) fn first_shared(&self, now: Instant) -> Instant {
+        let period = self.interval.min(FIRST_WITHIN);
+        let past = part(nanos(now.saturating_duration_since(self.origin)), period);
+        now + part(nanos(part(self.seeds.own, period) + period - past), period)
+    }
+
     /// The first point of the grid after `now`.
     pub(crate) fn after(&self, now: Instant) -> Instant {
         let phase = self.phase();

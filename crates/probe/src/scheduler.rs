@@ -318,9 +318,13 @@ impl Scheduler {
         if changes.is_empty() {
             return;
         }
+        let base = self.board.grid_base();
         for change in changes {
             match change {
-                Change::Added(id) => self.add_to_host(id),
+                Change::Added(id) => {
+                    self.add_to_host(id);
+                    self.board.requeue(id, |slot| slot.share_first_probe(&*self.prober, base));
+                }
                 Change::Retuned(id) => self.publish(id),
                 Change::Removed(target) => self.digest.remove(&target),
             }

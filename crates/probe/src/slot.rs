@@ -192,6 +192,16 @@ impl Slot {
         }
     }
 
+    /// Schedules the first probe of a new target with that of all identical ones that still wait.
+    ///
+    /// They then record the same samples, so they also share the probes that confirm the result.
+    pub(crate) fn share_first_probe(&mut self, prober: &dyn Prober, base: GridBase) {
+        self.identify(prober);
+        if self.identity.is_some() {
+            self.due = self.cadence(base).first_shared(Instant::now());
+        }
+    }
+
     pub(crate) fn identity(&self) -> Option<ProbeIdentity> {
         self.identity
     }

@@ -27,6 +27,52 @@ async fn one_probe_in_each_interval_serves_all_services() {
     assert!((19..=21).contains(&stage.script.count()), "{}", stage.script.count());
 }
 
+fn with_long_interval(count: usize) -> Vec<Service> {
+    let mut services = on_one_address(count);
+    for service in &mut services {
+        service.checks[0].interval = 3600 * SECOND;
+    }
+    services
+}
+
+#[tokio::test(start_paused = true)]
+async fn services_that_are_added_within_a_second_share_their_first_probes() {
+    let services = with_long_interval(60);
+    for (does, state, threshold) in
+        [(Does::Pass, ObserverState::Up, 2), (Does::Refuse, ObserverState::Down, 3)]
+    {
+        let stage = sharing(&[]).await;
+        stage.script.set_all(does);
+        for count in 1..=services.len() {
+            stage.view.send_replace(Arc::new(view(&services[..count])));
+            sleep(ms(50)).await;
+        }
+        sleep(SECOND + ms(210)).await;
+        assert_eq!(stage.count(state), services.len());
+        // Three seconds touch four periods, and one regular probe may fall into them.
+        assert!(stage.script.count() <= 4 * threshold + 1, "{does:?}: {}", stage.script.count());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_service_is_probed_within_a_second_and_inherits_no_result() {
+    let services = with_long_interval(2);
+    for delay in [0, 250, 500, 750] {
+        let stage = sharing(&services[..1]).await;
+        sleep(ms(delay)).await;
+        stage.digest.take_changes();
+        stage.script.set_all(Does::Refuse);
+        let added = Instant::now();
+        stage.view.send_replace(Arc::new(view(&services)));
+        let changes = stage.changes().await;
+        assert_eq!(changes[0].target, target("s1", "a"));
+        assert_eq!(changes[0].state, ObserverState::Down);
+        let probes = stage.script.probes_of("a");
+        assert_eq!(probes, [probes[0], probes[0] + ms(100), probes[0] + ms(200)]);
+        assert!(probes[0] <= added + SECOND, "{:?}", probes[0] - added);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn every_service_suspects_a_failure_and_goes_down() {
     for does in [Does::Refuse, Does::Hang] {
