@@ -114,6 +114,13 @@ impl CountedOpinions {
         Self { all, regions }
     }
 
+    /// Returns the opinion of an observer, if it counts.
+    pub fn by_observer(&self, observer: AgentId) -> Option<&OpinionState> {
+        let mut opinions = self.all.iter().zip(self.regions.iter());
+        let ((_, opinion), region) = opinions.find(|((agent, _), _)| **agent == observer)?;
+        region.is_some().then_some(opinion)
+    }
+
     /// Returns the opinions that count.
     pub fn iter(&self) -> impl Iterator<Item = EvidenceRef<'_>> {
         self.all.iter().zip(self.regions.iter()).filter_map(|((agent, opinion), region)| {

@@ -6,6 +6,7 @@
 //! A change of role, or to or from down, is urgent, and may be taken ahead of a backlog. The other changes of its service go with it.
 
 mod latency;
+mod unrecorded;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;

@@ -4,6 +4,7 @@
 mod crowd;
 mod cut_off;
 mod drill;
+mod edits;
 mod hanging;
 mod hints;
 mod intermittent;

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_consensus::Group;
-use holdfast_failover::observation::{Extent, Observation, Report, Target};
+use holdfast_failover::observation::{Extent, Observation, Report};
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::vote_signature::VoteSignature;
 use holdfast_probe::Digest;
@@ -209,17 +209,13 @@ impl Reporter {
         self.signer.as_ref().filter(|_| version >= SIGNED_VOTES)
     }
 
-    /// The targets declared since the last look. A declaration can void opinions that this observer still holds (a
-    /// service deleted and declared again between two views), so they are sent again. Costs what differs since then.
-    fn redeclared(&self, progress: &mut Progress) -> Vec<Target> {
+    /// Returns the services that were declared or edited since the last call.
+    fn redeclared(&self, progress: &mut Progress) -> Vec<Arc<ServiceStatus>> {
         let view = self.group.view().borrow().clone();
         let latest = (view.services.clone(), view.answers.index);
         let (known, since) = std::mem::replace(&mut progress.declared, latest);
         let newer = known.differences(&view.services).filter_map(|(_, _, newer)| newer);
-        newer
-            .filter(|status| status.revision > since)
-            .flat_map(|status| targets_of(status))
-            .collect()
+        newer.filter(|status| status.revision > since).cloned().collect()
     }
 
     /// Sends the whole digest; returns the leader's last answer. Errors: where it stopped.
@@ -296,7 +292,9 @@ impl Reporter {
         leader: Option<AgentId>,
         progress: &mut Progress,
     ) -> Result<Option<BulletinReply>, String> {
-        self.digest.repeat(self.redeclared(progress));
+        for status in self.redeclared(progress) {
+            self.digest.repeat_unrecorded(&status, self.agent);
+        }
         let (mut after, mut last) = (None, None);
         loop {
             last =
@@ -419,20 +417,9 @@ impl Reporter {
     }
 }
 
-/// Every endpoint of a service under every check.
-fn targets_of(status: &ServiceStatus) -> impl Iterator<Item = Target> {
-    status.endpoints.iter().flat_map(|endpoint| {
-        endpoint.checks.iter().map(|check| Target {
-            service: status.spec.id.clone(),
-            endpoint: endpoint.endpoint.clone(),
-            check: check.check.clone(),
-        })
-    })
-}
-
 #[cfg(test)]
 mod tests {
-    use holdfast_failover::observation::ObserverState;
+    use holdfast_failover::observation::{ObserverState, Target};
     use holdfast_failover::sample::{Failure, FailureKind, Phase};
     use holdfast_types::Timestamp;
 

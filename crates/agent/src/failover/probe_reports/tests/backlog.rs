@@ -89,3 +89,18 @@ async fn a_slow_log_gets_each_report_once() {
     let slow = entries_of_a_failure(Duration::from_millis(550)).await;
     assert!(slow <= fast, "{slow} entries, and {fast} on fast disks");
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_endpoint_is_reported_without_the_rest_of_its_pool() {
+    let cluster = with_six_pages().await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let (follower, _) = cluster.followers();
+    *cluster.faults.paging.lock().expect("nobody panics") = Some((follower, Vec::new()));
+    cluster.change(Command::ApplyService { service: probed(23), if_revision: None }).await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let (_, reports) =
+        cluster.faults.paging.lock().expect("nobody panics").take().expect("it is set");
+    let observations = reports.iter().flat_map(|report| &report.observations);
+    let reported: Vec<_> = observations.map(|it| it.target.endpoint.as_str()).collect();
+    assert_eq!(reported, ["e23"]);
+}
