@@ -56,6 +56,7 @@ mod probe_queue;
 mod prober;
 mod proxy_protocol;
 mod redaction;
+mod renewal;
 mod scheduler;
 mod sentinels;
 mod setting_error;

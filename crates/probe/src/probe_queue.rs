@@ -18,6 +18,7 @@ use holdfast_types::{AgentId, AgentName, RegionName, ServiceId, SharedMap, Times
 use tokio::time::Instant;
 
 use crate::cadence::{GridBase, ObserverPhase, Seeds};
+use crate::renewal::{CheckCopies, Renewal};
 use crate::shared_check::SharedCheck;
 use crate::slot::{Slot, TargetSpec};
 
@@ -70,6 +71,7 @@ pub(crate) struct ProbeQueue {
     ids: SharedMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
+    check_copies: CheckCopies,
     objectives: LatencyThresholds,
     /// The thresholds of the services that have objectives about their latency.
     thresholds: BTreeMap<ServiceId, Arc<Vec<Duration>>>,
@@ -91,6 +93,7 @@ impl ProbeQueue {
             ids: SharedMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
+            check_copies: CheckCopies::default(),
             objectives: LatencyThresholds::new(),
             thresholds: BTreeMap::new(),
             refused: BTreeMap::new(),
@@ -112,6 +115,10 @@ impl ProbeQueue {
         let (mut gone, mut renewed) = (Vec::new(), Vec::new());
         for (id, old, new) in known.differences(services).unshared() {
             match (old, new) {
+                // A new zone changes this without a new revision of the service.
+                (Some(former), Some(new)) if former.allows_cname != new.allows_cname => {
+                    renewed.push((id, old, new));
+                }
                 // What was deleted and declared alike is declared anew: its checks have other marks.
                 (Some(old), Some(new)) if old.revision == new.revision && old.spec == new.spec => {
                     if !Arc::ptr_eq(&old.spec, &new.spec) {
@@ -124,15 +131,21 @@ impl ProbeQueue {
         }
         for (id, old) in gone {
             self.refused.remove(id);
-            let targets = old.into_iter().flat_map(|old| probed_targets(old));
+            self.check_copies.remove(id);
+            let all = Renewal::All;
+            let targets = old.into_iter().flat_map(|old| probed_targets(old, &all));
             targets.for_each(|target| self.remove(&target, &mut changes));
         }
         for (id, old, new) in renewed {
-            self.renew(id, old.map(AsRef::as_ref), new, &mut changes);
+            let renewal = match old {
+                Some(old) if !self.refused.contains_key(id) => Renewal::between(old, new),
+                _ => Renewal::All,
+            };
+            self.renew(id, old.map(AsRef::as_ref), new, &renewal, &mut changes);
         }
         if has_moved {
             for (id, status) in services.iter().filter(|(_, it)| depends_on_vantage(&it.spec)) {
-                self.renew(id, Some(status.as_ref()), status, &mut changes);
+                self.renew(id, Some(status.as_ref()), status, &Renewal::All, &mut changes);
             }
         }
         self.retry_refused(&mut changes);
@@ -192,7 +205,7 @@ impl ProbeQueue {
         let refused: Vec<ServiceId> = self.refused.keys().cloned().collect();
         for id in refused {
             let status = self.services.get(&id).expect("what is gone is not refused").clone();
-            self.renew(&id, None, &status, changes);
+            self.renew(&id, None, &status, &Renewal::All, changes);
         }
     }
 
@@ -201,11 +214,13 @@ impl ProbeQueue {
         id: &ServiceId,
         old: Option<&ServiceStatus>,
         new: &ServiceStatus,
+        renewal: &Renewal<'_>,
         changes: &mut Vec<Change>,
     ) {
-        let wanted = self.own_targets(new);
+        let wanted = self.own_targets(new, renewal);
         if let Some(old) = old {
-            for target in probed_targets(old).filter(|target| !wanted.contains_key(target)) {
+            for target in probed_targets(old, renewal).filter(|target| !wanted.contains_key(target))
+            {
                 self.remove(&target, changes);
             }
         }
@@ -229,15 +244,20 @@ impl ProbeQueue {
     /// The targets of a service for which it selects this agent.
     ///
     /// Each observer starts with another Prometheus server, so that one server's errors are outvoted.
-    fn own_targets(&self, status: &ServiceStatus) -> BTreeMap<Target, TargetSpec> {
-        let (service, mut targets) = (&status.spec, targets_of(status));
+    fn own_targets(
+        &mut self,
+        status: &ServiceStatus,
+        renewal: &Renewal<'_>,
+    ) -> BTreeMap<Target, TargetSpec> {
+        let service = &status.spec;
+        let mut targets = targets_of(status, self.check_copies.update(service), renewal);
         if let Some(selection) = &service.quorum.observers {
             let Some(Vantage { region, .. }) = &self.vantage else { return BTreeMap::new() };
             let pools = service.pools.iter();
             let own =
                 pools.filter(|it| selection.includes((&self.agent, region), it.region.as_ref()));
-            let own: BTreeSet<_> =
-                own.flat_map(|pool| &pool.endpoints).map(|it| &it.name).collect();
+            let own = own.flat_map(|pool| &pool.endpoints).map(|it| &it.name);
+            let own: BTreeSet<_> = own.filter(|name| renewal.includes(name)).collect();
             targets.retain(|target, _| own.contains(&target.endpoint));
         }
         let position = self.vantage.as_ref().map_or(0, |vantage| vantage.position);
@@ -358,8 +378,9 @@ fn depends_on_vantage(service: &Service) -> bool {
 }
 
 /// The keys of [`targets_of`], without the cost of their values.
-fn probed_targets(status: &ServiceStatus) -> impl Iterator<Item = Target> {
-    status.endpoints.iter().flat_map(move |endpoint| {
+fn probed_targets(status: &ServiceStatus, renewal: &Renewal<'_>) -> impl Iterator<Item = Target> {
+    let renewed = status.endpoints.iter().filter(move |it| renewal.includes(&it.endpoint));
+    renewed.flat_map(move |endpoint| {
         let probed = endpoint.checks.iter().filter(move |marked| {
             let check = status.spec.check(&marked.check);
             check.is_some_and(|check| !matches!(check.kind, CheckKind::Heartbeat(_)))
@@ -372,17 +393,21 @@ fn probed_targets(status: &ServiceStatus) -> impl Iterator<Item = Target> {
     })
 }
 
-/// The targets of a service for any observer: the checks of each endpoint that are probed.
-fn targets_of(status: &ServiceStatus) -> BTreeMap<Target, TargetSpec> {
+/// The targets of a service for any observer: the checks of each renewed endpoint that are probed.
+fn targets_of(
+    status: &ServiceStatus,
+    checks: Vec<SharedCheck>,
+    renewal: &Renewal<'_>,
+) -> BTreeMap<Target, TargetSpec> {
     let service = &status.spec;
     let mut targets = BTreeMap::new();
     let is_probed = |check: &SharedCheck| !matches!(check.kind, CheckKind::Heartbeat(_));
-    let probed: Vec<SharedCheck> = SharedCheck::all_of(service).filter(is_probed).collect();
+    let probed: Vec<SharedCheck> = checks.into_iter().filter(is_probed).collect();
     if probed.is_empty() {
         return targets;
     }
-    let known: BTreeMap<_, _> =
-        status.endpoints.iter().map(|known| (&known.endpoint, &known.checks)).collect();
+    let renewed = status.endpoints.iter().filter(|it| renewal.includes(&it.endpoint));
+    let known: BTreeMap<_, _> = renewed.map(|known| (&known.endpoint, &known.checks)).collect();
     for (_, endpoint) in service.endpoints() {
         for marked in known.get(&endpoint.name).copied().into_iter().flatten() {
             let Some(check) = probed.iter().find(|check| check.name == marked.check) else {
@@ -414,7 +439,7 @@ mod tests {
     use holdfast_types::spec::{Check, CheckKind, HeartbeatCheck};
     use holdfast_types::{GroupId, Timestamp};
 
-    use super::{probed_targets, targets_of};
+    use super::{Renewal, SharedCheck, probed_targets, targets_of};
 
     #[test]
     fn the_targets_to_remove_are_those_that_were_probed() {
@@ -429,7 +454,9 @@ mod tests {
         state.must_apply(Timestamp(0), Command::ApplyService { service, if_revision: None });
         let view = state.view();
         let status = view.services.values().next().expect("declared");
-        assert_eq!(probed_targets(status).count(), 2);
-        assert!(probed_targets(status).eq(targets_of(status).into_keys()));
+        assert_eq!(probed_targets(status, &Renewal::All).count(), 2);
+        let targets =
+            targets_of(status, SharedCheck::all_of(&status.spec).collect(), &Renewal::All);
+        assert!(probed_targets(status, &Renewal::All).eq(targets.into_keys()));
     }
 }

@@ -14,7 +14,7 @@ pub struct SharedCheck(Source);
 enum Source {
     /// The service, and the index of the check in it.
     Declared(Arc<Service>, usize),
-    Owned(Box<Check>),
+    Owned(Arc<Check>),
 }
 
 impl SharedCheck {
@@ -33,7 +33,7 @@ impl SharedCheck {
 
 impl From<Check> for SharedCheck {
     fn from(check: Check) -> Self {
-        Self(Source::Owned(Box::new(check)))
+        Self(Source::Owned(Arc::new(check)))
     }
 }
 
@@ -54,7 +54,7 @@ impl DerefMut for SharedCheck {
             *self = Check::clone(self).into();
         }
         match &mut self.0 {
-            Source::Owned(check) => check,
+            Source::Owned(check) => Arc::make_mut(check),
             Source::Declared(..) => unreachable!("the check has just been copied"),
         }
     }
