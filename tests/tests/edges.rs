@@ -23,7 +23,7 @@ const EDGES: &[(&str, &str)] = &[
     ("host", "types"),
     ("wire", "state proto"),
     ("consensus", "state wire"),
-    ("audit", "state host report"),
+    ("audit", "state host"),
     ("calendar", "state"),
     ("present", "state calendar wire"),
     ("manifest", "state host present seal wire"),

@@ -14,8 +14,7 @@ use std::time::Duration;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast_audit::{
-    AuditLog, Durable, Excerpt, Exported, Filter, Query, ScanOrder, Tampering, TamperingKind,
-    Verification,
+    AuditLog, Durable, Exported, Filter, Query, ScanOrder, Tampering, TamperingKind, Verification,
 };
 use holdfast_state::Actor;
 use holdfast_state::audit::chain::{Head, Record};
@@ -157,13 +156,8 @@ impl AuditService for Audit {
             limit: READ_AHEAD,
             ..Query::default()
         };
-        let report = call.body.report;
-        if report.is_some() && query.filter != Filter::default() {
-            return Err(Refusal::field("report", "it cannot be combined with a filter").into());
-        }
         let (actor, client) = (call.caller.actor, call.caller.client);
-        let export =
-            Export { context: self.0.clone(), actor, client, query, report, excerpt: None };
+        let export = Export { context: self.0.clone(), actor, client, query };
         let pages = futures_util::stream::try_unfold(Some(export), |export| async {
             let Some(mut export) = export else { return Ok(None) };
             let Exported { lines, next } = export.page().await?;
@@ -171,8 +165,7 @@ impl AuditService for Audit {
             if lines.contains("\"sealed:") {
                 export.context.note_secret_read(&export.actor, "audit log");
             }
-            let page = pb::ExportLogResponse { lines, excerpt: export.excerpt.is_some() };
-            Ok(Some((page, next.map(|_| export))))
+            Ok(Some((pb::ExportLogResponse { lines }, next.map(|_| export))))
         });
         let whole = |page: &pb::ExportLogResponse| std::future::ready(!page.lines.is_empty());
         Ok(Response::new(pages.try_filter(whole).boxed()))
@@ -306,35 +299,18 @@ struct Export {
     actor: Actor,
     client: Client,
     query: Query,
-    /// The report whose excerpt is selected before the first page.
-    report: Option<pb::ReportSpan>,
-    excerpt: Option<Excerpt>,
 }
 
 impl Export {
-    async fn page(&mut self) -> Result<Exported, Status> {
-        let closed = self.context.closing.clone();
+    async fn page(&self) -> Result<Exported, Status> {
+        let query = self.query.clone();
+        let read = self.context.readers.read(&self.client, move |audit| audit.export(&query));
+        let closed = self.context.closing.cancelled();
         tokio::select! {
             biased;
-            () = closed.cancelled() => Err(closing()),
-            page = self.read_page() => Ok(page?),
+            () = closed => Err(closing()),
+            page = read => Ok(page?),
         }
-    }
-
-    async fn read_page(&mut self) -> Result<Exported, Refusal> {
-        if let Some(report) = self.report.take() {
-            let span = Timestamp(report.from_ms)..Timestamp(report.until_ms);
-            let select =
-                move |audit: &AuditLog| Ok::<_, Infallible>(audit.excerpt(&span, report.formulas));
-            self.excerpt = self.context.readers.read(&self.client, select).await?;
-        }
-        let query = self.query.clone();
-        let excerpt = self.excerpt.clone();
-        let read = move |audit: &AuditLog| match &excerpt {
-            Some(excerpt) => audit.export_excerpt(excerpt, query.after),
-            None => audit.export(&query),
-        };
-        self.context.readers.read(&self.client, read).await
     }
 }
 

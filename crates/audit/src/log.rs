@@ -17,7 +17,6 @@ use holdfast_types::logic_version::{AUDIT_PACKING, AUDIT_SEGMENTS};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::excerpt::ReportIndexer;
 use crate::index::IndexedStore;
 use crate::merkle_tree::Blocks;
 use crate::open::{Opened, OpenedStore, distrust, open_directory};
@@ -99,8 +98,6 @@ struct Inner {
     /// The cached part of the Merkle tree.
     blocks: Mutex<Blocks>,
     altered: Arc<Alterations>,
-    /// `None` once it is discarded, until the next report.
-    report_indexer: Mutex<Option<ReportIndexer>>,
 }
 
 impl Drop for Inner {
@@ -141,9 +138,7 @@ impl AuditLog {
         let lane = Some(Lane::Queue(sender));
         let accepted = Mutex::new(position.head);
         let (thread, dir, blocks) = (Some(thread), Some(dir.into()), Mutex::default());
-        let report_indexer = Mutex::new(Some(ReportIndexer::default()));
-        let inner =
-            Inner { store, shared, lane, accepted, thread, dir, blocks, altered, report_indexer };
+        let inner = Inner { store, shared, lane, accepted, thread, dir, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
     }
 
@@ -164,18 +159,8 @@ impl AuditLog {
         let (blocks, altered) = (Mutex::default(), Arc::clone(&writer.witness.alterations));
         let lane = Some(Lane::Inline(Box::new(Mutex::new(writer))));
         let accepted = Mutex::new(position.head);
-        let report_indexer = Mutex::new(Some(ReportIndexer::default()));
-        let inner = Inner {
-            store,
-            shared,
-            lane,
-            accepted,
-            thread: None,
-            dir: None,
-            blocks,
-            altered,
-            report_indexer,
-        };
+        let inner =
+            Inner { store, shared, lane, accepted, thread: None, dir: None, blocks, altered };
         Ok((Self { inner: Arc::new(inner) }, opened))
     }
 
@@ -376,18 +361,6 @@ impl AuditLog {
         range: RangeInclusive<u64>,
         replicated: Option<Head>,
     ) -> Result<Verification, StoreError> {
-        let result = self.verify_stored(range, replicated);
-        if !result.as_ref().is_ok_and(Verification::is_ok) {
-            self.index().advance_generation();
-        }
-        result
-    }
-
-    fn verify_stored(
-        &self,
-        range: RangeInclusive<u64>,
-        replicated: Option<Head>,
-    ) -> Result<Verification, StoreError> {
         let store = self.store();
         let position = self.shared().position();
         // While there is a hole, a stub may lack its record of pruning.
@@ -420,10 +393,6 @@ impl AuditLog {
 
     pub(crate) fn index(&self) -> &IndexedStore {
         &self.inner.store
-    }
-
-    pub(crate) fn report_indexer(&self) -> &Mutex<Option<ReportIndexer>> {
-        &self.inner.report_indexer
     }
 
     pub(crate) fn blocks(&self) -> &Mutex<Blocks> {

@@ -245,7 +245,7 @@ impl AuditLog {
 
 /// Returns bounds for the first sequence of `range` that is not before `moment`, which is one past
 /// its end if all are. The bounds are equal unless a missing or damaged record ends the search.
-pub(crate) fn first_at(
+fn first_at(
     store: &IndexedStore,
     range: RangeInclusive<u64>,
     moment: Timestamp,

@@ -210,7 +210,6 @@ impl AuditLog {
 
     /// Adds what a scrub found to the alterations. Blocks on the disk.
     pub fn note_alteration(&self, alteration: Alteration) {
-        self.index().advance_generation();
         self.altered().note(alteration);
     }
 

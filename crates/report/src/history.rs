@@ -169,11 +169,6 @@ impl ServiceHistory {
         self.has_gap = true;
     }
 
-    /// Returns `true` while the service is down.
-    pub(crate) fn has_outage(&self) -> bool {
-        self.down_since.is_some()
-    }
-
     /// Returns the endpoints that are down.
     pub(crate) fn down(&self) -> impl Iterator<Item = &EndpointName> {
         self.down.keys()

@@ -13,7 +13,7 @@
 //! groups is followed through their logs (`trail`, `journey`).
 //!
 //! What must never become true: a report that depends on anything but its request and the records;
-//! a figure that the whole chain does not give; a text of users that becomes markup or a formula; an incident or
+//! a figure from a chain with a gap; a text of users that becomes markup or a formula; an incident or
 //! a change of other services in a report with a scope.
 //! What it deliberately does not do: read files, ask agents, or look at a clock.
 #![warn(missing_docs)]
@@ -27,7 +27,6 @@ mod failure;
 mod form;
 mod history;
 mod incidents;
-mod index;
 mod interchange;
 mod journey;
 mod method;
@@ -50,7 +49,6 @@ mod what_if;
 
 pub use alerts::{AlertCounts, AlertReview};
 pub use form::{AvailabilityReport, ReportForm, csv_text, markdown_text};
-pub use index::ReportIndex;
 pub use interchange::{ImportError, ImportHints, ImportedSlos, export_openslo, import_objectives};
 pub use recipe::{LineDifference, OtherSource, ReportRecipe, first_difference};
 pub use reporting::{OtherLog, Reporting};

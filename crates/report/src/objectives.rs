@@ -23,7 +23,7 @@ use crate::sheet::{Figure, Layout, Sheet, WHOLE};
 /// Most slices and levels of all objectives in both periods.
 const MOST_MARKS: usize = 10_000_000;
 /// The longest slice, which may reach into a period from before it.
-pub(crate) const LONGEST_SLICE: Duration = Duration::from_secs(3600);
+const LONGEST_SLICE: Duration = Duration::from_secs(3600);
 /// Part of a millionth by which a binary fraction may miss the decimal one that it stands for.
 const SLACK: f64 = 1e-9;
 

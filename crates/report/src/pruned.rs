@@ -26,18 +26,14 @@ pub(crate) struct Pruned {
 }
 
 impl Pruned {
-    /// Takes the next record of a whole chain. Errors: a stub is forged.
-    pub(crate) fn verify_pruned_records(&mut self, record: &Record) -> Result<(), ReportError> {
-        self.coverage.see(record).map_err(|stub| ReportError::Changed(stub.sequence))
-    }
-
-    /// Takes the next record. Errors: a pruning spoils the report.
+    /// Takes the next record. Errors: a stub is forged, or a pruning spoils the report.
     pub(crate) fn record(
         &mut self,
         record: &Record,
         periods: &Periods,
         scope: &ReportScope,
     ) -> Result<(), ReportError> {
+        self.coverage.see(record).map_err(|stub| ReportError::Changed(stub.sequence))?;
         let content = &record.content;
         match &content.event {
             Event::RecordPruned { class, pruning, .. }

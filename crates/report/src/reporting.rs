@@ -6,7 +6,6 @@
 //! chain gives it again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use holdfast_state::audit::chain::{Hash, Head, Record};
 use holdfast_state::log::event::Event;
@@ -42,8 +41,6 @@ pub struct Reporting {
     periods: Periods,
     /// End of the chain that was read.
     read: Head,
-    /// `true` if records that the report does not need may be left out.
-    is_excerpt: bool,
     /// End of the chain that the report rests on.
     rests_on: Head,
     /// Time of the first record.
@@ -89,7 +86,6 @@ impl Reporting {
             trails,
             first: None,
             read: Head::EMPTY,
-            is_excerpt: false,
             rests_on: Head::EMPTY,
             began_at: Timestamp::default(),
             is_global: false,
@@ -133,18 +129,6 @@ impl Reporting {
         let mut other = Self::new(request)?.following(self.trails.followed.clone());
         (other.periods.formulas, other.trails.seeks_latecomers) = (self.periods.formulas, false);
         Ok(other)
-    }
-
-    /// Returns the time from the start of the earlier period to the end of the report.
-    pub fn span(&self) -> Range<Timestamp> {
-        self.periods.previous.from..self.periods.present.until
-    }
-
-    /// Accepts the records that a [`ReportIndex`](crate::ReportIndex) selects, instead of all.
-    ///
-    /// Their hashes and their order are checked. Links across gaps, and stubs, are left to the index.
-    pub fn allow_gaps(&mut self) {
-        self.is_excerpt = true;
     }
 
     /// Takes the next record of the chain. Errors: it is not that, or the report gets too large.
@@ -348,15 +332,18 @@ impl Reporting {
         sheet
     }
 
-    fn check(&mut self, record: &Record) -> Result<(), ReportError> {
-        if !self.is_excerpt {
-            check_chain_link(self.read, record)?;
-            return self.pruned.verify_pruned_records(record);
+    fn check(&self, record: &Record) -> Result<(), ReportError> {
+        let expected = self.read.length + 1;
+        if !record.is_intact() {
+            return Err(ReportError::Changed(expected));
         }
-        if self.read.length == 0 || record.sequence <= self.read.length + 1 {
-            return check_chain_link(self.read, record);
+        if record.sequence != expected {
+            return Err(ReportError::Gap { expected, found: record.sequence });
         }
-        if record.is_intact() { Ok(()) } else { Err(ReportError::Changed(record.sequence)) }
+        match record.previous == self.read.hash {
+            true => Ok(()),
+            false => Err(ReportError::Changed(expected)),
+        }
     }
 
     /// Gives a record to its service; returns `true` if it is late and changed the report.
@@ -396,21 +383,6 @@ impl Reporting {
             text += " Nothing is known of some time in other groups. It counts neither as up nor as down.";
         }
         text
-    }
-}
-
-/// Errors: the record is damaged, or does not follow `head`.
-pub(crate) fn check_chain_link(head: Head, record: &Record) -> Result<(), ReportError> {
-    let expected = head.length + 1;
-    if !record.is_intact() {
-        return Err(ReportError::Changed(expected));
-    }
-    if record.sequence != expected {
-        return Err(ReportError::Gap { expected, found: record.sequence });
-    }
-    match record.previous == head.hash {
-        true => Ok(()),
-        false => Err(ReportError::Changed(expected)),
     }
 }
 

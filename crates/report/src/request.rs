@@ -138,21 +138,6 @@ impl Periods {
         }
     }
 
-    /// Returns periods after all records, for which a history keeps only how things stand.
-    pub(crate) fn after_all_records() -> Self {
-        let end = Timestamp(u64::MAX);
-        let span = Span { from: end, until: end };
-        Self {
-            present: span,
-            previous: span,
-            name: String::new(),
-            previous_name: String::new(),
-            ends_at: end,
-            zone: TimeZone::UTC,
-            formulas: Formulas::default(),
-        }
-    }
-
     /// Errors: the time is not in the period.
     fn split(self, at: Timestamp) -> Result<Self, ReportError> {
         let Span { from, until } = self.present;

@@ -26,7 +26,13 @@ pub(crate) struct Toil {
 
 impl Toil {
     pub(crate) fn record(&mut self, content: &Content, periods: &Periods) {
-        let Some(action) = manual_action(&content.event) else { return };
+        let action = match &content.event {
+            Event::AlertAcknowledged { withdrawn: false, .. } => "acknowledgement",
+            Event::OverrideSet(_) => "override",
+            Event::AutomationPaused(_) | Event::PartPaused { .. } => "pause",
+            Event::RunStarted { .. } | Event::RunChanged { .. } => "plan run",
+            _ => return,
+        };
         let Some(period) = periods.each().iter().position(|span| span.contains(content.at)) else {
             return;
         };
@@ -35,17 +41,6 @@ impl Toil {
             self.counts.entry(action).or_default()[period] += 1;
         }
     }
-}
-
-/// Names the action that an event is if a person caused it.
-pub(crate) fn manual_action(event: &Event) -> Option<&'static str> {
-    Some(match event {
-        Event::AlertAcknowledged { withdrawn: false, .. } => "acknowledgement",
-        Event::OverrideSet(_) => "override",
-        Event::AutomationPaused(_) | Event::PartPaused { .. } => "pause",
-        Event::RunStarted { .. } | Event::RunChanged { .. } => "plan run",
-        _ => return None,
-    })
 }
 
 pub(crate) fn sheet<'a>(logs: impl Iterator<Item = &'a Toil>) -> Sheet {

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::join5;
+use futures_util::future::join4;
 use holdfast_audit::{Alteration, AuditLog, Scrubbed};
 use holdfast_consensus::Group;
 use holdfast_state::audit::attestation::Attestation;
@@ -41,8 +41,6 @@ const STEP_PAUSE: Duration = Duration::from_millis(20);
 const COMPACT_EVERY: Duration = Duration::from_secs(60);
 /// Time between two passes that index new records and close idle segments.
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
-/// New records after which the index for reports is extended. A report indexes the rest itself.
-const REPORT_INDEX_LAG: u64 = 1024;
 /// A burst lasts while this many records are stored within [`BURST_WINDOW`].
 const BURST_RECORDS: u64 = 128;
 /// Longer than the time between two syncs of a busy store.
@@ -70,10 +68,9 @@ pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig, clock: Arc<dyn C
     let (group, audit) = (agent.group.clone(), agent.audit.clone());
     let watch = Arc::new(AuditScrubber { agent: config.node.id, actor, group, audit, clock });
     agent.tasks.run("scrub", watch, |watch| async move {
-        join5(
+        join4(
             watch.keep_scrubbing(),
             watch.keep_indexing(),
-            watch.keep_indexing_for_reports(),
             watch.keep_compacting(),
             watch.keep_telling(),
         )
@@ -131,19 +128,6 @@ impl AuditScrubber {
                 next
             };
             next = spawn_blocking(step).await.ok().flatten();
-        }
-    }
-
-    async fn keep_indexing_for_reports(&self) {
-        let mut durable = self.audit.durable();
-        let mut due = REPORT_INDEX_LAG;
-        while durable.wait_for(|durable| durable.sequence >= due).await.is_ok() {
-            self.await_end_of_burst().await;
-            let audit = self.audit.clone();
-            let has_more = spawn_blocking(move || audit.extend_report_index()).await;
-            if !has_more.unwrap_or(false) {
-                due = self.audit.head().length + REPORT_INDEX_LAG;
-            }
         }
     }
 

@@ -114,7 +114,7 @@ async fn an_export_verifies_by_itself() {
         registry.apply_service(apply(service(&format!("shop-{i}")))).await.expect("it is possible");
     }
     let mut client = AuditServiceClient::new(node.channel().await);
-    let request = pb::ExportLogRequest { filter: None, report: None };
+    let request = pb::ExportLogRequest { filter: None };
     let mut export = client.export_log(request).await.expect("there is room").into_inner();
     let mut text = String::new();
     while let Some(piece) = export.message().await.expect("the stream goes on") {
@@ -149,27 +149,4 @@ async fn opinions_are_told_once_the_records_of_their_entries_are_stored() {
     let history = asked.await.expect("a history").into_inner().history.expect("it is there");
     assert_eq!(history.probed_checks, ["tcp"]);
     assert_eq!(history.heartbeat_checks, ["beat"]);
-}
-
-#[tokio::test]
-async fn an_excerpt_is_marked_and_needs_the_current_formulas() {
-    const CURRENT_FORMULAS: u32 = 5;
-    let node = Node::start().await;
-    record_reasons(&node, 520, 1);
-    let mut client = AuditServiceClient::new(node.channel().await);
-    let span = |formulas| pb::ReportSpan { from_ms: u64::MAX - 1, until_ms: u64::MAX, formulas };
-    for (formulas, is_excerpt) in [(CURRENT_FORMULAS, true), (CURRENT_FORMULAS - 1, false)] {
-        let request = pb::ExportLogRequest { filter: None, report: Some(span(formulas)) };
-        let mut export = client.export_log(request).await.expect("there is room").into_inner();
-        let mut lines = 0;
-        while let Some(page) = export.message().await.expect("the stream goes on") {
-            assert_eq!(page.excerpt, is_excerpt);
-            lines += page.lines.lines().count() as u64;
-        }
-        assert_eq!(lines, if is_excerpt { 2 } else { head(&node).length });
-    }
-    let filter = Some(pb::AuditFilter { service: "shop".to_owned(), ..Default::default() });
-    let request = pb::ExportLogRequest { filter, report: Some(span(CURRENT_FORMULAS)) };
-    let status = client.export_log(request).await.expect_err("the filter would be ignored");
-    check(&status, Code::InvalidArgument, "INVALID_ARGUMENT", "combined with a filter");
 }

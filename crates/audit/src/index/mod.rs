@@ -13,7 +13,6 @@ mod summary;
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 
@@ -36,7 +35,6 @@ pub(crate) struct IndexedStore {
     summaries: Mutex<Summaries>,
     /// Held while a summary is computed.
     builder: Mutex<()>,
-    generation: AtomicU64,
 }
 
 #[derive(Debug, Default)]
@@ -71,22 +69,7 @@ impl Summaries {
 
 impl IndexedStore {
     pub(crate) fn new(store: Arc<dyn AuditStore>) -> Self {
-        Self {
-            store,
-            summaries: Mutex::default(),
-            builder: Mutex::default(),
-            generation: AtomicU64::new(0),
-        }
-    }
-
-    /// Returns a number that rises whenever stored records may have been lost or damaged.
-    pub(crate) fn generation(&self) -> u64 {
-        self.generation.load(Ordering::SeqCst)
-    }
-
-    /// Notes that earlier checks of the stored records no longer hold.
-    pub(crate) fn advance_generation(&self) {
-        self.generation.fetch_add(1, Ordering::SeqCst);
+        Self { store, summaries: Mutex::default(), builder: Mutex::default() }
     }
 
     /// Returns the summary of a block if it has one. Does not touch the disk.
@@ -111,7 +94,6 @@ impl IndexedStore {
     /// Discards all summaries after a change, even a failed one, and passes its result on.
     fn discard_all(&self, result: Result<(), StoreError>) -> Result<(), StoreError> {
         *self.summaries.lock() = Summaries::default();
-        self.advance_generation();
         result
     }
 }

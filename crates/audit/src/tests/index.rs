@@ -1,20 +1,16 @@
 //! The index, whose blocks hold 64 records each in tests.
 
 use std::collections::BTreeMap;
-use std::ops::{Range, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_failover::decision::{Cause, Selection};
-use holdfast_report::ReportIndex;
 use holdfast_state::audit::retention::{Pruning, RetentionClass};
 use holdfast_types::Epoch;
 use holdfast_types::stored::LOGIC_VERSION;
 
 use super::*;
-use crate::{
-    Alteration, AuditStore, Excerpt, ExportError, Filter, Query, ScanOrder, StoreError, Visit,
-    record_from_json,
-};
+use crate::{AuditStore, Filter, Query, ScanOrder, StoreError, Visit};
 
 /// The only records of the kind `automation.resumed` and of the service `rare`.
 const RARE: [u64; 4] = [1, 63, 64, 200];
@@ -204,74 +200,4 @@ async fn a_search_for_failovers_skips_routine_changes() {
     let filter = Filter { failed_or_ordered: true, ..by_kind("selection.changed") };
     assert_eq!(search(&log, &filter).0, RARE);
     assert!(store.reads.load(Ordering::Relaxed) < 32);
-}
-
-const ALL_TIME: Range<Timestamp> = Timestamp(0)..Timestamp(u64::MAX);
-
-fn exported(log: &AuditLog, excerpt: &Excerpt) -> Result<Vec<u64>, ExportError> {
-    let mut sequences = Vec::new();
-    let mut after = None;
-    loop {
-        let page = log.export_excerpt(excerpt, after)?;
-        let records = page.lines.lines().map(|line| record_from_json(line).expect("a record"));
-        sequences.extend(records.map(|record| record.sequence));
-        after = page.next;
-        if after.is_none() {
-            return Ok(sequences);
-        }
-    }
-}
-
-#[tokio::test]
-async fn ten_times_the_records_cost_a_report_no_more_reads() {
-    for count in [64, 640] {
-        let (store, log) = with_index(selections(count)).await;
-        assert!(!log.extend_report_index());
-        store.reads.store(0, Ordering::Relaxed);
-        let excerpt =
-            log.excerpt(&ALL_TIME, ReportIndex::formula_version()).expect("the chain is whole");
-        assert_eq!(exported(&log, &excerpt).expect("reads"), [1, count]);
-        assert_eq!(store.reads.load(Ordering::Relaxed), 3);
-        assert!(log.excerpt(&ALL_TIME, ReportIndex::formula_version() + 1).is_none());
-    }
-}
-
-#[tokio::test]
-async fn a_pruning_ends_an_excerpt_and_is_part_of_the_next() {
-    let (_, log) = with_index(selections(40)).await;
-    let before =
-        log.excerpt(&ALL_TIME, ReportIndex::formula_version()).expect("the chain is whole");
-    let (pruning, _) = Pruning::of(1, RetentionClass::Incident, &selections(40)[30..]);
-    let pruned = Content { event: Event::AuditPruned(pruning), ..content(41) };
-    log.append(vec![Record::after(&log.head(), pruned, LOGIC_VERSION)], 82).await.expect("appends");
-    assert!(exported(&log, &before).is_err());
-    let after = log
-        .excerpt(&ALL_TIME, ReportIndex::formula_version())
-        .expect("the stubs are accounted for");
-    assert_eq!(exported(&log, &after).expect("reads"), [1, 30, 31, 41]);
-}
-
-#[tokio::test]
-async fn a_broken_chain_has_no_excerpt() {
-    for sequence in [20, 40] {
-        let (store, log) = with_index(selections(40)).await;
-        store.remove(sequence..=sequence).expect("removes");
-        assert!(log.excerpt(&ALL_TIME, ReportIndex::formula_version()).is_none());
-    }
-}
-
-#[tokio::test]
-async fn a_loss_that_is_found_after_indexing_ends_the_excerpts() {
-    let discoveries: [fn(&AuditLog); 3] = [
-        |log| assert!(!log.verify(1..=40, None).expect("reads").is_ok()),
-        |log| log.note_alteration(Alteration::new(20, Some(20), "the scrub found a gap")),
-        |log| log.store().remove(20..=20).expect("removes"),
-    ];
-    for discover in discoveries {
-        let (store, log) = with_index(selections(40)).await;
-        assert!(log.excerpt(&ALL_TIME, ReportIndex::formula_version()).is_some());
-        store.remove(20..=20).expect("removes");
-        discover(&log);
-        assert!(log.excerpt(&ALL_TIME, ReportIndex::formula_version()).is_none());
-    }
 }

@@ -1,7 +1,6 @@
 //! Reports of what a real state machine recorded.
 
 mod group;
-mod index;
 mod interchange;
 mod moves;
 mod pruned;

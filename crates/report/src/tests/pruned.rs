@@ -63,7 +63,6 @@ fn report(group: &Group, period: &str) -> Result<(Value, Option<&'static str>), 
         split_at: None,
         scope: ReportScope::all(),
     };
-    super::index::check_excerpt(&request, &group.records);
     let mut reporting = Reporting::new(request)?;
     group.records.iter().try_for_each(|record| reporting.record(record))?;
     reporting.end()?;

@@ -40,7 +40,6 @@ pub(super) fn march() -> ReportRequest {
 }
 
 fn fed(request: ReportRequest, records: &[Record]) -> Result<Reporting, ReportError> {
-    super::index::check_excerpt(&request, records);
     let mut reporting = Reporting::new(request)?;
     records.iter().try_for_each(|record| reporting.record(record))?;
     Ok(reporting)

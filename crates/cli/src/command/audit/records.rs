@@ -24,28 +24,17 @@ pub(crate) async fn from_member(
     filter: pb::AuditFilter,
     mut take: impl FnMut(&Record) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let message = pb::ExportLogRequest { filter: Some(filter), report: None };
-    export(client, message, |record, _| take(record)).await
-}
-
-/// As [`from_member`], for any request. `take` also learns whether the export is an excerpt.
-pub(super) async fn export(
-    client: &mut Client,
-    message: pb::ExportLogRequest,
-    mut take: impl FnMut(&Record, bool) -> Result<(), Failure>,
-) -> Result<(), Failure> {
     const WHAT: &str = "read the audit log";
     client.renew();
-    let client = &*client;
+    let (client, message) = (&*client, pb::ExportLogRequest { filter: Some(filter) });
     let mut stream = rpc!(client.call(WHAT), audit.export_log(message)).await?;
     while let Some(part) = stream.next().await {
-        let part = part.map_err(|status| Failure::refused(WHAT, &status))?;
-        for line in part.lines.lines() {
+        for line in part.map_err(|status| Failure::refused(WHAT, &status))?.lines.lines() {
             let record = record_from_json(line).map_err(|problem| {
                 Failure::error(format!("cannot {WHAT}: {problem}"))
                     .next("compare the versions: holdfast version, holdfast cluster status")
             });
-            take(&record?, part.excerpt)?;
+            take(&record?)?;
         }
     }
     Ok(())

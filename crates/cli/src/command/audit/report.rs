@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use holdfast_calendar::CalendarPeriod;
 use holdfast_ops::resource::CalendarUnit;
-use holdfast_report::{ReportError, ReportForm, ReportIndex, ReportRequest, Reporting};
+use holdfast_report::{ReportError, ReportForm, ReportRequest, Reporting};
 use holdfast_state::audit::chain::Record;
 use holdfast_types::Timestamp;
 use holdfast_wire::pb::v1 as pb;
@@ -137,17 +137,11 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         .map_err(refused)
     };
     let (mut reporting, mut others) = (begin(false)?, Vec::new());
-    let span = reporting.span();
-    let span = pb::ReportSpan {
-        from_ms: span.start.0,
-        until_ms: span.end.0,
-        formulas: ReportIndex::formula_version(),
-    };
-    let mut warnings = source.read(&mut reporting, Some(span)).await?;
+    let mut warnings = source.read(&mut reporting).await?;
     if !reporting.moved().is_empty() {
         args.audit.as_deref().map_or(Ok(()), groups::check_rereadable)?;
         reporting = begin(true)?.following(reporting.moved().clone());
-        warnings = source.read(&mut reporting, None).await?;
+        warnings = source.read(&mut reporting).await?;
         others = groups::logs(&reporting, &args.group_audit, source.client()).await?;
     }
     if let Some(client) = source.client() {
@@ -198,46 +192,25 @@ impl Source<'_> {
         }
     }
 
-    /// Gives the log to a report, and returns warnings. With a span, an agent may send an excerpt.
-    async fn read(
-        &mut self,
-        reporting: &mut Reporting,
-        span: Option<pb::ReportSpan>,
-    ) -> Result<Vec<String>, Failure> {
+    /// Gives the whole log to a report, and returns warnings.
+    async fn read(&mut self, reporting: &mut Reporting) -> Result<Vec<String>, Failure> {
         let (mut moved, mut last) = (moves::MovedZones::default(), Timestamp::default());
-        let mut excerpted = 0;
-        let mut take = |record: &Record, is_excerpt: bool| {
-            if is_excerpt {
-                reporting.allow_gaps();
-                excerpted += 1;
-            }
+        let take = |record: &Record| {
             last = record.content.at;
             moved.see(&record.content.event);
             reporting.record(record).map_err(refused)
         };
         match self {
-            Self::File(path) => records::from_file(path, |record| take(record, false))?,
+            Self::File(path) => records::from_file(path, take)?,
             Self::Group(client) => {
-                let message = pb::ExportLogRequest { filter: None, report: span };
-                records::export(client, message, take).await?
+                records::from_member(client, pb::AuditFilter::default(), take).await?
             }
         }
         reporting.end().map_err(refused)?;
         let early =
             verify::ends_early(None, last, reporting.until()).filter(|_| self.client().is_none());
-        Ok(early.into_iter().chain(moved.warnings()).chain(excerpt_note(excerpted)).collect())
+        Ok(early.into_iter().chain(moved.warnings()).collect())
     }
-}
-
-/// Says what was verified, if the agent sent an excerpt with this many records.
-fn excerpt_note(records: usize) -> Option<String> {
-    (records > 0).then(|| {
-        format!(
-            "note: checked the hashes of the {} that the agent selected for this report; to check \
-             the whole chain: holdfast report verify REPORT --audit FILE",
-            humanize::count(records, "audit record")
-        )
-    })
 }
 
 impl Args {
