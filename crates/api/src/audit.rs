@@ -14,7 +14,8 @@ use std::time::Duration;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use holdfast_audit::{
-    AuditLog, Durable, Exported, Filter, Query, ScanOrder, Tampering, TamperingKind, Verification,
+    AuditLog, Durable, ExportError, Exported, Filter, Query, ScanOrder, Tampering, TamperingKind,
+    Verification,
 };
 use holdfast_state::Actor;
 use holdfast_state::audit::chain::{Head, Record};
@@ -36,6 +37,8 @@ use crate::server::services::{page_size, service_id};
 
 /// Records that a stream reads at once.
 const READ_AHEAD: usize = 100;
+/// Records that a binary export reads at once, unless they exceed the size of a page.
+const BINARY_READ_AHEAD: usize = 1000;
 /// How long records that the view tells of may be on their way to the store.
 const ON_THE_WAY: Duration = Duration::from_secs(5);
 /// The most records that a tail begins with.
@@ -151,24 +154,28 @@ impl AuditService for Audit {
         request: Request<pb::ExportLogRequest>,
     ) -> Result<Response<Self::ExportLogStream>, Status> {
         let call = Call::of(request)?;
-        let query = Query {
-            filter: filter(call.body.filter.as_ref())?,
-            limit: READ_AHEAD,
-            ..Query::default()
+        let filter = filter(call.body.filter.as_ref())?;
+        let limit = if call.body.binary { BINARY_READ_AHEAD } else { READ_AHEAD };
+        let export = Export {
+            context: self.0.clone(),
+            actor: call.caller.actor,
+            client: call.caller.client,
+            query: Query { filter, limit, ..Query::default() },
+            is_binary: call.body.binary,
         };
-        let (actor, client) = (call.caller.actor, call.caller.client);
-        let export = Export { context: self.0.clone(), actor, client, query };
         let pages = futures_util::stream::try_unfold(Some(export), |export| async {
             let Some(mut export) = export else { return Ok(None) };
-            let Exported { lines, next } = export.page().await?;
+            let ExportPage { response, has_secret, next } = export.page().await?;
             export.query.after = next;
-            if lines.contains("\"sealed:") {
+            if has_secret {
                 export.context.note_secret_read(&export.actor, "audit log");
             }
-            Ok(Some((pb::ExportLogResponse { lines }, next.map(|_| export))))
+            Ok(Some((response, next.map(|_| export))))
         });
-        let whole = |page: &pb::ExportLogResponse| std::future::ready(!page.lines.is_empty());
-        Ok(Response::new(pages.try_filter(whole).boxed()))
+        let has_records = |page: &pb::ExportLogResponse| {
+            std::future::ready(!page.lines.is_empty() || !page.records.is_empty())
+        };
+        Ok(Response::new(pages.try_filter(has_records).boxed()))
     }
 
     async fn get_opinion_history(
@@ -299,18 +306,45 @@ struct Export {
     actor: Actor,
     client: Client,
     query: Query,
+    is_binary: bool,
 }
 
 impl Export {
-    async fn page(&self) -> Result<Exported, Status> {
+    async fn page(&self) -> Result<ExportPage, Status> {
         let query = self.query.clone();
-        let read = self.context.readers.read(&self.client, move |audit| audit.export(&query));
+        let read_page = if self.is_binary { ExportPage::binary } else { ExportPage::json };
+        let read = self.context.readers.read(&self.client, move |audit| read_page(audit, &query));
         let closed = self.context.closing.cancelled();
         tokio::select! {
             biased;
             () = closed => Err(closing()),
             page = read => Ok(page?),
         }
+    }
+}
+
+/// One message of an export.
+struct ExportPage {
+    response: pb::ExportLogResponse,
+    has_secret: bool,
+    /// The token of the next page.
+    next: Option<u64>,
+}
+
+impl ExportPage {
+    fn json(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
+        let Exported { lines, next } = audit.export(query)?;
+        let has_secret = lines.contains("\"sealed:");
+        let response = pb::ExportLogResponse { lines, records: Vec::new() };
+        Ok(Self { response, has_secret, next })
+    }
+
+    fn binary(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
+        let page = audit.export_records(query)?;
+        let has_secret = page.records.iter().any(record_has_secret);
+        let records = page.records.iter().map(|record| record.as_bytes().to_vec()).collect();
+        let response = pb::ExportLogResponse { lines: String::new(), records };
+        Ok(Self { response, has_secret, next: page.next })
     }
 }
 

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ExportError;
 use crate::log::AuditLog;
-use crate::query::Query;
+use crate::query::{Page, Query};
 use crate::verify::{Tampering, TamperingKind, Verification, Walker};
 
 /// The longest line that is read.
@@ -108,12 +108,18 @@ pub fn record_from_json(text: &str) -> Result<Record, String> {
 impl AuditLog {
     /// The records that a query finds, as lines.
     pub fn export(&self, query: &Query) -> Result<Exported, ExportError> {
+        let page = self.export_records(query)?;
+        let lines = page.records.iter().map(|record| record_to_json(record) + "\n").collect();
+        Ok(Exported { lines, next: page.next })
+    }
+
+    /// As [`query`](Self::query), but a record that cannot be decoded is an error.
+    pub fn export_records(&self, query: &Query) -> Result<Page, ExportError> {
         let page = self.query(query)?;
         if page.undecodable > 0 {
             return Err(ExportError::Undecodable { sequence: query.after.unwrap_or(0) + 1 });
         }
-        let lines = page.records.iter().map(|record| record_to_json(record) + "\n").collect();
-        Ok(Exported { lines, next: page.next })
+        Ok(page)
     }
 }
 

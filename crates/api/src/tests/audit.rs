@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use holdfast_state::audit::chain::Head;
+use holdfast_state::audit::chain::{Head, Record};
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
@@ -114,7 +114,7 @@ async fn an_export_verifies_by_itself() {
         registry.apply_service(apply(service(&format!("shop-{i}")))).await.expect("it is possible");
     }
     let mut client = AuditServiceClient::new(node.channel().await);
-    let request = pb::ExportLogRequest { filter: None };
+    let request = pb::ExportLogRequest { filter: None, binary: false };
     let mut export = client.export_log(request).await.expect("there is room").into_inner();
     let mut text = String::new();
     while let Some(piece) = export.message().await.expect("the stream goes on") {
@@ -149,4 +149,27 @@ async fn opinions_are_told_once_the_records_of_their_entries_are_stored() {
     let history = asked.await.expect("a history").into_inner().history.expect("it is there");
     assert_eq!(history.probed_checks, ["tcp"]);
     assert_eq!(history.heartbeat_checks, ["beat"]);
+}
+
+#[tokio::test]
+async fn a_binary_export_has_the_whole_chain_and_no_json() {
+    let node = Node::start().await;
+    record_reasons(&node, 520, 1);
+    let mut client = AuditServiceClient::new(node.channel().await);
+    let request = pb::ExportLogRequest { filter: None, binary: true };
+    let mut export = client.export_log(request).await.expect("there is room").into_inner();
+    let mut reached = Head::EMPTY;
+    let mut pages = 0;
+    while let Some(page) = export.message().await.expect("the stream continues") {
+        assert_eq!(page.lines, "");
+        for bytes in &page.records {
+            let record = Record::from_bytes(bytes).expect("a record");
+            assert!(record.is_intact());
+            assert_eq!(record.previous, reached.hash);
+            reached = record.head();
+        }
+        pages += 1;
+    }
+    assert_eq!(reached, head(&node));
+    assert_eq!(pages, 2);
 }

@@ -114,7 +114,7 @@ async fn unread_exports_keep_no_thread() {
     let mut open = Vec::new();
     for _ in 0..2 * READERS.0 {
         let mut client = AuditServiceClient::new(node.channel().await);
-        let export = client.export_log(pb::ExportLogRequest { filter: None }).await;
+        let export = client.export_log(pb::ExportLogRequest { filter: None, binary: false }).await;
         open.push(export.expect("there is a place"));
     }
     let mut client = AuditServiceClient::new(node.channel().await);
@@ -147,7 +147,7 @@ async fn a_log_with_long_reasons_is_read_by_any_client() {
         let record = tail.message().await.expect("it fits").and_then(|told| told.record);
         assert_eq!(record.expect("a record").sequence, sequence as u64);
     }
-    let all = pb::ExportLogRequest { filter: None };
+    let all = pb::ExportLogRequest { filter: None, binary: false };
     let mut export = client.export_log(all).await.expect("there is a place").into_inner();
     let mut lines = 0;
     while let Some(page) = export.message().await.expect("it fits") {

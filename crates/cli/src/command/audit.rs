@@ -227,7 +227,7 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
 
 async fn export(args: ExportArgs, session: &Session) -> Outcome {
     let client = session.client()?;
-    let message = pb::ExportLogRequest { filter: Some(args.filter.filter()) };
+    let message = pb::ExportLogRequest { filter: Some(args.filter.filter()), binary: false };
     let mut stream = rpc!(client.call("export the audit chain"), audit.export_log(message)).await?;
     report_audit_problem(&client).await;
     let mut file = args.out.as_deref().map(create).transpose()?;

@@ -26,11 +26,13 @@ pub(crate) async fn from_member(
 ) -> Result<(), Failure> {
     const WHAT: &str = "read the audit log";
     client.renew();
-    let (client, message) = (&*client, pb::ExportLogRequest { filter: Some(filter) });
+    let client = &*client;
+    let message = pb::ExportLogRequest { filter: Some(filter), binary: true };
     let mut stream = rpc!(client.call(WHAT), audit.export_log(message)).await?;
-    while let Some(part) = stream.next().await {
-        for line in part.map_err(|status| Failure::refused(WHAT, &status))?.lines.lines() {
-            let record = record_from_json(line).map_err(|problem| {
+    while let Some(page) = stream.next().await {
+        let page = page.map_err(|status| Failure::refused(WHAT, &status))?;
+        for record in decode_page(&page) {
+            let record = record.map_err(|problem| {
                 Failure::error(format!("cannot {WHAT}: {problem}"))
                     .next("compare the versions: holdfast version, holdfast cluster status")
             });
@@ -38,6 +40,14 @@ pub(crate) async fn from_member(
         }
     }
     Ok(())
+}
+
+/// Decodes the binary records of a page, or the JSON lines that an older agent sends instead.
+fn decode_page(page: &pb::ExportLogResponse) -> impl Iterator<Item = Result<Record, String>> {
+    let binary = page.records.iter().map(|bytes| {
+        Record::from_bytes(bytes).ok_or_else(|| "a record has an unknown format".to_owned())
+    });
+    binary.chain(page.lines.lines().map(record_from_json))
 }
 
 /// Gives each record of an export to `take`. Errors: a line is none, or the first of `take`.
@@ -79,4 +89,23 @@ pub(crate) fn opened(path: &Path) -> io::Result<Box<dyn io::BufRead>> {
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
     Ok(Box::new(io::Cursor::new(text_input::text(bytes).map_err(io::Error::other)?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn binary_and_json_pages_decode_to_the_same_records() {
+        let lines = include_str!("../../../../../tests/released/9d7a6a0d/audit.jsonl");
+        let decode = |lines: &str, records: Vec<Vec<u8>>| {
+            let page = pb::ExportLogResponse { lines: lines.to_owned(), records };
+            decode_page(&page).collect::<Result<Vec<Record>, String>>()
+        };
+        let expected = decode(lines, Vec::new()).expect("the export is valid");
+        assert_eq!(expected.len(), lines.lines().count());
+        let binary = expected.iter().map(|record| record.as_bytes().to_vec()).collect();
+        assert_eq!(decode("", binary), Ok(expected));
+        assert!(decode("", vec![vec![1]]).is_err());
+    }
 }

@@ -240,7 +240,8 @@ async fn range_of(client: &mut Client, run: &DrillRun) -> Result<pb::AuditFilter
 pub(super) async fn write(wanted: &str, path: &Path, session: &Session) -> Outcome {
     let (mut client, what) = (session.client()?, "export the evidence");
     let (_, run) = get(&client, wanted, false).await?;
-    let message = pb::ExportLogRequest { filter: Some(range_of(&mut client, &run).await?) };
+    let message =
+        pb::ExportLogRequest { filter: Some(range_of(&mut client, &run).await?), binary: false };
     let mut stream = rpc!(client.call(what), audit.export_log(message)).await?;
     let mut file = create(path)?;
     while let Some(part) = stream.next().await {
