@@ -294,7 +294,7 @@ fn filter(proto: Option<&pb::AuditFilter>) -> Result<Filter, Refusal> {
         kind: given(&proto.kind),
         request_id: request,
         sequences,
-        failed_or_ordered: proto.failed_or_ordered,
+        pool_failovers: proto.pool_failovers,
         whole_only: false,
         scope: None,
     })

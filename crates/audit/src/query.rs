@@ -6,7 +6,6 @@
 
 use std::ops::{ControlFlow, RangeInclusive};
 
-use holdfast_failover::decision::Cause;
 use holdfast_state::audit::chain::Record;
 use holdfast_state::audit::retention::PrunedClass;
 use holdfast_state::log::event::Event;
@@ -43,8 +42,8 @@ pub struct Filter {
     pub request_id: Option<RequestId>,
     /// In this part of the chain.
     pub sequences: Option<RangeInclusive<u64>>,
-    /// A change of a selection that a failure or an order caused.
-    pub failed_or_ordered: bool,
+    /// A move of traffic away from a whole pool, by a failure or an override.
+    pub pool_failovers: bool,
     /// Not the stub of a pruned record.
     pub whole_only: bool,
     /// Within what a team may read.
@@ -59,7 +58,7 @@ impl Filter {
             && !(record.is_pruned() && (self.whole_only || self.actor.is_some()))
             && self.actor.as_ref().is_none_or(|actor| content.actor.name == *actor)
             && self.kind.as_ref().is_none_or(|kind| is_of_kind(content.event.kind(), kind))
-            && (!self.failed_or_ordered || is_failure_or_manual_change(&content.event))
+            && (!self.pool_failovers || content.event.is_pool_failover())
             && self.request_id.is_none_or(|id| content.request_id == Some(id))
     }
 
@@ -86,10 +85,6 @@ impl Filter {
 pub(crate) fn pruned_class(record: &Record) -> Option<PrunedClass> {
     let Event::RecordPruned { class, .. } = record.content.event else { return None };
     Some(PrunedClass { class, records: 1, through: record.content.at })
-}
-
-pub(crate) fn is_failure_or_manual_change(event: &Event) -> bool {
-    matches!(event, Event::SelectionChanged { cause: Cause::Failed | Cause::Ordered, .. })
 }
 
 pub(crate) fn is_of_kind(kind: &str, wanted: &str) -> bool {

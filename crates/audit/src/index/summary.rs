@@ -10,7 +10,7 @@ use holdfast_state::audit::chain::Record;
 use holdfast_state::audit::retention::PrunedClass;
 use holdfast_types::{ServiceId, Timestamp};
 
-use crate::query::{is_failure_or_manual_change, is_of_kind, pruned_class};
+use crate::query::{is_of_kind, pruned_class};
 use crate::store::{AuditStore, ScanOrder};
 use crate::{Filter, StoreError};
 
@@ -28,7 +28,7 @@ pub(crate) struct Summary {
     kinds: Vec<(&'static str, StripSet)>,
     /// Sorted by the fingerprint of the service. `None` if any strip may hold any service.
     services: Option<Box<[(u32, StripSet)]>>,
-    failed_or_ordered: StripSet,
+    pool_failovers: StripSet,
     stubs: StripSet,
     undecodable: StripSet,
     pruned: Vec<PrunedClass>,
@@ -76,8 +76,8 @@ impl Summary {
             Some((_, strips)) => *strips |= strip,
             None => self.kinds.push((kind, strip)),
         }
-        if is_failure_or_manual_change(&record.content.event) {
-            self.failed_or_ordered |= strip;
+        if record.content.event.is_pool_failover() {
+            self.pool_failovers |= strip;
         }
         if let Some(class) = pruned_class(record) {
             self.stubs |= strip;
@@ -114,8 +114,8 @@ impl Summary {
     }
 
     fn strips_matching_kind(&self, filter: &Filter) -> StripSet {
-        if filter.failed_or_ordered {
-            return self.failed_or_ordered;
+        if filter.pool_failovers {
+            return self.pool_failovers;
         }
         let Some(wanted) = &filter.kind else { return StripSet::MAX };
         let matching = self.kinds.iter().filter(|(kind, _)| is_of_kind(kind, wanted));

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use holdfast_failover::decision::{Cause, Selection};
+use holdfast_failover::decision::{Cause, Selection, Served};
 use holdfast_state::audit::retention::{Pruning, RetentionClass};
 use holdfast_types::Epoch;
+use holdfast_types::spec::Address;
 use holdfast_types::stored::LOGIC_VERSION;
 
 use super::*;
@@ -74,15 +75,26 @@ fn sparse_chain(count: u64) -> Vec<Record> {
     records
 }
 
-/// Changes of selections, of which a failure caused only the rare ones.
+fn selection(pool: &str, endpoint: &str) -> Selection {
+    let served = Served {
+        pool: pool.parse().expect("a name"),
+        endpoint: endpoint.parse().expect("a name"),
+        address: Address::Ip([192, 0, 2, 1].into()),
+        port: 80,
+        weight: 1,
+    };
+    Selection { served: vec![served], ..Selection::default() }
+}
+
+/// Changes of selections after failures, of which only the rare ones leave the pool.
 fn selections(count: u64) -> Vec<Record> {
     let mut records: Vec<Record> = Vec::new();
     for sequence in 1..=count {
         let event = Event::SelectionChanged {
             epoch: Epoch(1),
-            from: Selection::default(),
-            to: Selection::default(),
-            cause: if RARE.contains(&sequence) { Cause::Failed } else { Cause::Declared },
+            from: selection("eu", "e1"),
+            to: selection(if RARE.contains(&sequence) { "us" } else { "eu" }, "e2"),
+            cause: Cause::Failed,
             trouble_since: None,
             all_down: None,
         };
@@ -194,10 +206,10 @@ async fn a_damaged_record_is_reported_and_hides_no_other() {
 }
 
 #[tokio::test]
-async fn a_search_for_failovers_skips_routine_changes() {
+async fn a_search_for_failovers_skips_changes_within_a_pool() {
     let (store, log) = with_index(selections(640)).await;
     store.reads.store(0, Ordering::Relaxed);
-    let filter = Filter { failed_or_ordered: true, ..by_kind("selection.changed") };
+    let filter = Filter { pool_failovers: true, ..by_kind("selection.changed") };
     assert_eq!(search(&log, &filter).0, RARE);
     assert!(store.reads.load(Ordering::Relaxed) < 32);
 }

@@ -4,10 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_client::failure::Failure;
 use holdfast_client::reads;
-use holdfast_failover::decision::{Basis, Cause};
 use holdfast_ops::resource::{ResourceKind, ResourceSpec, Slo};
 use holdfast_state::audit::chain::Record;
-use holdfast_state::log::event::Event;
 use holdfast_types::spec::{Service, drill_cadence};
 use holdfast_types::{ResourceName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
@@ -108,7 +106,7 @@ impl Inventory {
         let mut since = self.now.before(longest);
         let filter = pb::AuditFilter {
             kind: "selection.changed".to_owned(),
-            failed_or_ordered: true,
+            pool_failovers: true,
             from_ms: Some(since.0),
             ..pb::AuditFilter::default()
         };
@@ -131,22 +129,12 @@ impl Inventory {
         for record in answer.records {
             let record: Record = reads::decode("record", Some(record))?;
             let record = record.content;
-            if let Some(service) = record.service.filter(|_| is_failover(&record.event)) {
+            // Older agents send every change of a selection.
+            if let Some(service) = record.service.filter(|_| record.event.is_pool_failover()) {
                 self.failovers.entry(service).or_insert(record.at);
             }
         }
         self.known_since = Some(since);
         Ok(())
     }
-}
-
-/// Returns `true` if a failure or an override moved traffic away from a whole pool.
-pub(super) fn is_failover(event: &Event) -> bool {
-    let Event::SelectionChanged { from, to, cause, .. } = event else { return false };
-    let mut pools = from.served.iter().map(|served| &served.pool);
-    matches!(cause, Cause::Failed | Cause::Ordered)
-        && from.basis != Basis::AllDown
-        && to.basis != Basis::AllDown
-        && (from.basis != Basis::Spill || from.active != to.active)
-        && pools.any(|pool| to.served.iter().all(|served| served.pool != *pool))
 }

@@ -11,7 +11,6 @@ use holdfast_types::{Epoch, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 use serde_json::{Value, json};
 
-use super::inventory::is_failover;
 use super::*;
 use crate::testing::not_ready;
 
@@ -179,7 +178,8 @@ fn only_a_pool_that_is_left_for_another_makes_a_failover() {
         let epoch = Epoch(1);
         let trouble_since = None;
         let all_down = None;
-        is_failover(&Event::SelectionChanged { epoch, from, to, cause, trouble_since, all_down })
+        Event::SelectionChanged { epoch, from, to, cause, trouble_since, all_down }
+            .is_pool_failover()
     };
     assert!(counts(&["eu"], &["us"], Basis::Healthy, Cause::Failed));
     assert!(counts(&["eu", "us"], &["us"], Basis::Ordered, Cause::Ordered));

@@ -1,8 +1,21 @@
-//! Names of events.
+//! Names and categories of events.
+
+use holdfast_failover::decision::{Basis, Cause};
 
 use super::Event;
 
 impl Event {
+    /// Returns `true` if a failure or an override moved traffic away from a whole pool.
+    pub fn is_pool_failover(&self) -> bool {
+        let Self::SelectionChanged { from, to, cause, .. } = self else { return false };
+        let mut pools = from.served.iter().map(|served| &served.pool);
+        matches!(cause, Cause::Failed | Cause::Ordered)
+            && from.basis != Basis::AllDown
+            && to.basis != Basis::AllDown
+            && (from.basis != Basis::Spill || from.active != to.active)
+            && pools.any(|pool| to.served.iter().all(|served| served.pool != *pool))
+    }
+
     /// Name of the event in queries, metrics and exports.
     pub fn kind(&self) -> &'static str {
         match self {
