@@ -64,9 +64,14 @@ pub struct AlertReview {
 impl AlertReview {
     /// Takes the next record. Alerts that started before the first record are ignored.
     pub fn record(&mut self, content: &Content) {
-        match &content.event {
+        self.record_event(content.at, &content.event);
+    }
+
+    /// As [`Self::record`], from only the time and the event of a record.
+    pub fn record_event(&mut self, at: Timestamp, event: &Event) {
+        match event {
             Event::AlertBegan { key, severity, muted } if *severity >= Severity::Warning => {
-                self.pending.insert(key.clone(), content.at);
+                self.pending.insert(key.clone(), at);
                 self.counts_of(key).fired += 1;
                 if *muted {
                     *self.muted.entry(rule_name(key).to_owned()).or_default() += 1;
@@ -80,7 +85,7 @@ impl AlertReview {
             }
             Event::AlertEnded { key } => {
                 let began = self.pending.remove(key);
-                if began.is_some_and(|began| content.at.since(began) < TRANSIENT_WITHIN) {
+                if began.is_some_and(|began| at.since(began) < TRANSIENT_WITHIN) {
                     self.counts_of(key).transient += 1;
                 }
             }

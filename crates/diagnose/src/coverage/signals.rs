@@ -10,7 +10,7 @@ use holdfast_client::reads;
 use holdfast_ops::alert::{AlertFamily, AlertKey};
 use holdfast_ops::resource::{Journey, ResourceKind, ResourceSpec};
 use holdfast_report::{AlertCounts, AlertReview};
-use holdfast_state::audit::chain::Record;
+use holdfast_state::log::event::Event;
 use holdfast_types::spec::Service;
 use holdfast_types::time::spelled;
 use holdfast_types::{CheckName, ResourceName, ServiceId, Timestamp};
@@ -99,8 +99,8 @@ impl Signals {
         }
         let mut review = AlertReview::default();
         for record in answer.records.into_iter().rev() {
-            let record: Record = reads::decode("record", Some(record))?;
-            review.record(&record.content);
+            let event: Event = reads::decode("event", record.event)?;
+            review.record_event(Timestamp(record.at_ms), &event);
         }
         let counts = review.counts();
         self.alerts =
