@@ -27,11 +27,12 @@ use holdfast_state::audit::chain::{Head, Link, Record};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::index::IndexedStore;
 use crate::position::{Durable, Hole, Position};
 use crate::prune::{carry_out, pruning_in, prunings_in};
 use crate::recovery::{follows, recover};
 use crate::shared::Shared;
-use crate::store::{AuditStore, StoreOpenError};
+use crate::store::{AuditStore as _, StoreOpenError};
 use crate::tamper_detection::Witness;
 use crate::{BackfillError, Halted, StoreError};
 
@@ -72,6 +73,8 @@ pub struct Filled {
 struct Stage {
     position: Position,
     puts: BTreeMap<u64, Vec<u8>>,
+    /// The records of `puts` that extend the chain.
+    appended: Vec<Arc<Record>>,
     /// True if the store may hold old records in the hole, which are removed after the write.
     ///
     /// So a crash never loses records on which the position relies.
@@ -93,7 +96,7 @@ enum DeferredReply {
 /// The writer of one audit log.
 #[derive(Debug)]
 pub(crate) struct Writer {
-    store: Arc<dyn AuditStore>,
+    store: Arc<IndexedStore>,
     shared: Arc<Shared>,
     position: Position,
     tail_check: u64,
@@ -104,7 +107,7 @@ impl Writer {
     /// Makes a writer that continues at `position`. After a mend it checks the last `tail_check`
     /// records.
     pub(crate) fn new(
-        store: Arc<dyn AuditStore>,
+        store: Arc<IndexedStore>,
         shared: Arc<Shared>,
         position: Position,
         tail_check: u64,
@@ -153,6 +156,7 @@ impl Writer {
         let mut stage = Stage {
             position: self.position.clone(),
             puts: BTreeMap::new(),
+            appended: Vec::new(),
             clear: false,
             prunings: Vec::new(),
             waited_from: None,
@@ -206,7 +210,7 @@ impl Writer {
         }
     }
 
-    fn stage_record(&self, record: &Record, stage: &mut Stage) -> Result<(), Halted> {
+    fn stage_record(&self, record: &Arc<Record>, stage: &mut Stage) -> Result<(), Halted> {
         let bytes = record.as_bytes();
         let sequence = record.sequence;
         if bytes.len() > MAX_RECORD_BYTES {
@@ -224,12 +228,13 @@ impl Writer {
             }
             stage.position.head = record.head();
             stage.puts.insert(sequence, bytes.to_vec());
+            stage.appended.push(Arc::clone(record));
             stage.prunings.extend(pruning_in(record).map(|_| sequence));
             return Ok(());
         }
         if stage.position.missing().is_some_and(|hole| hole.contains(&sequence)) {
             // Derived again after a restart: as good as a peer's where it is next, and of no use where it is not.
-            let _ = stage_backfill(std::slice::from_ref(record), stage);
+            let _ = stage_backfill(std::slice::from_ref(&**record), stage);
             return Ok(());
         }
         if sequence <= stage.position.base.length {
@@ -262,6 +267,7 @@ impl Writer {
             };
             stage.clear = true;
             stage.puts.retain(|sequence, _| *sequence <= hole.low.length);
+            stage.appended.clear();
             position.hole = Some(hole);
             position.head = head;
             return Ok(());
@@ -318,6 +324,7 @@ impl Writer {
     fn write(&self, stage: &Stage) -> Result<(), StoreError> {
         if stage.prunings.is_empty() && stage.waited_from.is_none() {
             self.store.write(&stage.puts, &stage.position.encode())?;
+            self.store.index_appended(&stage.appended);
         } else {
             let old_mark = self.position.encode();
             self.store.write(&stage.puts, &old_mark)?;

@@ -8,7 +8,7 @@
 //! A finding stays on disk, across restarts, until the group has recorded it. Persistent damage is
 //! found by every scrub and reported again after a day.
 //!
-//! The same task indexes new records, closes idle segments, and compacts the store after prunings.
+//! The same task completes the index, closes idle segments, and compacts the store after prunings.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,7 @@ const SCRUB_EVERY: Duration = SHOWN_FOR;
 const STEP_PAUSE: Duration = Duration::from_millis(20);
 /// Pause between two passes of compaction.
 const COMPACT_EVERY: Duration = Duration::from_secs(60);
-/// Time between two passes that index new records and close idle segments.
+/// Time between two passes that complete the index and close idle segments.
 const INDEX_INTERVAL: Duration = Duration::from_secs(5);
 /// A burst lasts while this many records are stored within [`BURST_WINDOW`].
 const BURST_RECORDS: u64 = 128;

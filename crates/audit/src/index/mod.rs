@@ -1,8 +1,8 @@
 //! An index by kind, service and time, which lets a search skip records that cannot match.
 //!
 //! The chain is divided into blocks, and each complete block has a [`Summary`]. Summaries exist only
-//! in memory and are computed from the stored records, so no file can make a search miss a record.
-//! Verification never uses them.
+//! in memory, so no file can make a search miss a record. Verification never uses them. The writer
+//! summarizes the blocks that it appends, and all others are read from the store.
 //!
 //! Invariant: every change to the store passes through [`IndexedStore`], which discards the
 //! summaries of the changed blocks.
@@ -14,11 +14,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use holdfast_state::audit::chain::Record;
 use parking_lot::Mutex;
 
 pub(crate) use self::search::{Search, Step};
 pub(crate) use self::summary::BLOCK_RECORDS;
-use self::summary::Summary;
+use self::summary::{Summary, SummaryBuilder};
 use crate::store::{AuditStore, ScanOrder, Visit};
 use crate::{AuditLog, Health, StoreError};
 
@@ -43,12 +44,36 @@ struct Summaries {
     service_entries: usize,
     /// The block that is being summarized, unless it has changed meanwhile.
     building: Option<u64>,
+    /// The incomplete last block, if the writer appended all of it and none of it changed since.
+    tail: Option<SummaryBuilder>,
+    /// The sequence number of the last appended record.
+    last_appended: u64,
 }
 
 impl Summaries {
+    fn append(&mut self, record: &Record) {
+        let sequence = record.sequence;
+        if sequence == 1 || sequence.is_multiple_of(BLOCK_RECORDS) {
+            self.tail = Some(SummaryBuilder::default());
+        } else if sequence != self.last_appended + 1 {
+            self.tail = None;
+        }
+        self.last_appended = sequence;
+        if let Some(tail) = &mut self.tail {
+            tail.add(sequence, record);
+        }
+        if (sequence + 1).is_multiple_of(BLOCK_RECORDS)
+            && let Some(tail) = self.tail.take()
+        {
+            self.insert(sequence / BLOCK_RECORDS, Arc::new(tail.finish()));
+        }
+    }
+
     fn insert(&mut self, block: u64, summary: Arc<Summary>) {
         self.service_entries += summary.service_entry_count();
-        self.blocks.insert(block, summary);
+        if let Some(replaced) = self.blocks.insert(block, summary) {
+            self.service_entries -= replaced.service_entry_count();
+        }
         let mut oldest =
             self.blocks.values_mut().filter(|summary| summary.service_entry_count() > 0);
         while self.service_entries > MAX_SERVICE_ENTRIES
@@ -59,7 +84,12 @@ impl Summaries {
         }
     }
 
-    fn discard(&mut self, block: u64) {
+    /// Discards what a write of this record makes obsolete.
+    fn discard(&mut self, sequence: u64) {
+        let block = sequence / BLOCK_RECORDS;
+        if sequence <= self.last_appended && block == self.last_appended / BLOCK_RECORDS {
+            self.tail = None;
+        }
         self.building = self.building.filter(|building| *building != block);
         if let Some(summary) = self.blocks.remove(&block) {
             self.service_entries -= summary.service_entry_count();
@@ -75,6 +105,14 @@ impl IndexedStore {
     /// Returns the summary of a block if it has one. Does not touch the disk.
     pub(crate) fn summary(&self, block: u64) -> Option<Arc<Summary>> {
         self.summaries.lock().blocks.get(&block).cloned()
+    }
+
+    /// Indexes records that were just written at the end of the chain, without reading them back.
+    pub(crate) fn index_appended(&self, records: &[Arc<Record>]) {
+        let mut summaries = self.summaries.lock();
+        for record in records {
+            summaries.append(record);
+        }
     }
 
     /// Computes the summary of a block; `None` if the block is unreadable or changes meanwhile.
@@ -124,7 +162,7 @@ impl AuditStore for IndexedStore {
         let result = self.store.write(records, mark);
         let mut summaries = self.summaries.lock();
         for sequence in records.keys() {
-            summaries.discard(sequence / BLOCK_RECORDS);
+            summaries.discard(*sequence);
         }
         result
     }

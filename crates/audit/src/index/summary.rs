@@ -23,7 +23,7 @@ pub(super) const STRIP_RECORDS: u64 = if cfg!(test) { 2 } else { 32 };
 pub(crate) const BLOCK_RECORDS: u64 = STRIP_RECORDS * StripSet::BITS as u64;
 
 /// What a search needs to know of a block without reading it.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
     kinds: Vec<(&'static str, StripSet)>,
     /// Sorted by the fingerprint of the service. `None` if any strip may hold any service.
@@ -49,25 +49,41 @@ fn service_fingerprint(service: &ServiceId) -> u32 {
     (BuildHasherDefault::<DefaultHasher>::default().hash_one(service) >> 32) as u32
 }
 
+/// The summary of a block whose records are still being added.
+#[derive(Debug, Default)]
+pub(super) struct SummaryBuilder {
+    summary: Summary,
+    services: BTreeMap<u32, StripSet>,
+}
+
+impl SummaryBuilder {
+    /// Adds the record that is stored under `sequence`.
+    pub(super) fn add(&mut self, sequence: u64, record: &Record) {
+        let strip = strip_at(sequence);
+        self.summary.add(record, strip);
+        if let Some(service) = &record.content.service {
+            *self.services.entry(service_fingerprint(service)).or_default() |= strip;
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Summary {
+        self.summary.kinds.shrink_to_fit();
+        self.summary.services = Some(self.services.into_iter().collect());
+        self.summary
+    }
+}
+
 impl Summary {
     pub(super) fn read(store: &dyn AuditStore, block: u64) -> Result<Self, StoreError> {
-        let mut summary = Self::default();
-        let mut services = BTreeMap::<u32, StripSet>::new();
+        let mut builder = SummaryBuilder::default();
         store.scan(sequences_in_block(block), ScanOrder::Ascending, &mut |sequence, bytes| {
-            let strip = strip_at(sequence);
-            let Some(record) = Record::from_bytes(bytes) else {
-                summary.undecodable |= strip;
-                return ControlFlow::Continue(());
-            };
-            summary.add(&record, strip);
-            if let Some(service) = &record.content.service {
-                *services.entry(service_fingerprint(service)).or_default() |= strip;
+            match Record::from_bytes(bytes) {
+                Some(record) => builder.add(sequence, &record),
+                None => builder.summary.undecodable |= strip_at(sequence),
             }
             ControlFlow::Continue(())
         })?;
-        summary.kinds.shrink_to_fit();
-        summary.services = Some(services.into_iter().collect());
-        Ok(summary)
+        Ok(builder.finish())
     }
 
     fn add(&mut self, record: &Record, strip: StripSet) {

@@ -1,6 +1,7 @@
 //! Filling a hole from a peer: after a snapshot, from nothing, against a peer that is wrong, across crashes.
 
 use super::*;
+use crate::index::IndexedStore;
 use crate::writer::{Writer, WriterJob};
 use crate::{AppendError, BackfillError, Filled, Health};
 
@@ -134,7 +135,8 @@ async fn a_hole_that_is_told_and_filled_in_one_write_keeps_what_filled_it() {
         },
         WriterJob::Backfill { records: part(11, 25), reply },
     ];
-    Writer::new(Arc::new(store.clone()), shared, position, 1024).process(group);
+    let indexed = Arc::new(IndexedStore::new(Arc::new(store.clone())));
+    Writer::new(indexed, shared, position, 1024).process(group);
     assert_eq!(answer.await.expect("answers"), Ok(Filled { taken: 15, missing: Some(26..=TO) }));
     let log = over(&store);
     assert_eq!(log.health(), Health::Backfilling { missing: 26..=TO });

@@ -198,7 +198,7 @@ async fn records_that_fill_an_indexed_hole_are_found() {
 async fn a_damaged_record_is_reported_and_hides_no_other() {
     let (store, log) = filled(200).await;
     let mark = store.mark().expect("reads").expect("exists");
-    store.write(&BTreeMap::from([(101, vec![1])]), &mark).expect("writes");
+    log.store().write(&BTreeMap::from([(101, vec![1])]), &mark).expect("writes");
     let filter = Filter { until: Some(content(151).at), ..Filter::default() };
     assert_eq!(search(&log, &filter).0.len(), 149);
     let query = Query { filter: by_kind("no.such"), ..Query::default() };
@@ -212,4 +212,40 @@ async fn a_search_for_failovers_skips_changes_within_a_pool() {
     let filter = Filter { pool_failovers: true, ..by_kind("selection.changed") };
     assert_eq!(search(&log, &filter).0, RARE);
     assert!(store.reads.load(Ordering::Relaxed) < 32);
+}
+
+#[tokio::test]
+async fn appended_records_are_indexed_without_reading_them_back() {
+    let (store, log) = indexed(10).await;
+    store.reads.store(0, Ordering::Relaxed);
+    for batch in sparse_chain(330)[10..].chunks(50) {
+        log.append(batch.to_vec(), head_of(batch).length * 2).await.expect("appends");
+    }
+    assert_eq!(log.extend_index(0), None);
+    assert_eq!(store.reads.load(Ordering::Relaxed), 0);
+    let reopened = over(&store.store);
+    assert_eq!(reopened.extend_index(0), None);
+    for block in 0..5 {
+        let expected = reopened.index().summary(block).expect("the block is complete");
+        assert_eq!(log.index().summary(block), Some(expected), "block {block}");
+    }
+}
+
+#[tokio::test]
+async fn a_block_that_spans_a_restart_is_indexed_whole() {
+    let (store, _) = indexed(100).await;
+    let log = over(&store.store);
+    log.append(sparse_chain(300).split_off(100), 600).await.expect("appends");
+    assert_eq!(search(&log, &by_service()).0, RARE);
+}
+
+#[tokio::test]
+async fn a_pruning_within_the_last_block_is_indexed() {
+    let (_, log) = indexed(100).await;
+    let (pruning, _) = Pruning::of(1, RetentionClass::Audit, &sparse_chain(80)[70..]);
+    let pruned = Content { event: Event::AuditPruned(pruning), ..content(101) };
+    let record = Record::after(&log.head(), pruned, LOGIC_VERSION);
+    log.append(vec![record], 202).await.expect("appends");
+    log.append(chain_after(log.head(), 99), 400).await.expect("appends");
+    assert_eq!(search(&log, &by_kind("record.pruned")), ((71..=80).collect(), 0));
 }
