@@ -50,10 +50,9 @@ impl<'a> CandidateAnswers<'a> {
     pub fn of(status: &'a ServiceStatus) -> Self {
         let (spec, floor) = (&*status.spec, status.ttl_floor);
         let endpoints: Vec<_> = spec.endpoints().collect();
-        let is_served = |endpoint: &Endpoint| {
-            status.selection.served.iter().any(|one| one.endpoint == endpoint.name)
-        };
-        let present = (0u16..).zip(&endpoints).filter(|(_, (_, endpoint))| is_served(endpoint));
+        let served = status.selection.served_names();
+        let present =
+            (0u16..).zip(&endpoints).filter(|(_, (_, endpoint))| served.contains(&endpoint.name));
         let present: Places = present.map(|(place, _)| place).collect();
         let (calm, short) = (calm_ttl(&spec.dns, floor), short_ttl(&spec.dns, floor));
         let mut ttls = Vec::from([status.ttl.served, short, calm]);

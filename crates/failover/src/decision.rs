@@ -3,6 +3,7 @@
 //! The pipeline decides in these terms, events record them, and `explain` prints them.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use holdfast_types::id::{EndpointName, OverrideId, PoolName};
@@ -134,12 +135,18 @@ impl Selection {
         Some(ApprovedMove { pool: self.destination(to)?, family })
     }
 
+    /// Returns the names of the served endpoints, for repeated lookups.
+    pub fn served_names(&self) -> BTreeSet<&EndpointName> {
+        self.served.iter().map(|one| &one.endpoint).collect()
+    }
+
     /// Returns the served endpoints whose clients a move between pools leads away.
     pub fn left_by<'a>(&'a self, to: &'a Self) -> impl Iterator<Item = &'a Served> {
-        self.served.iter().filter(move |one| match self.active == to.active {
-            true => to.served.iter().all(|next| next.endpoint != one.endpoint),
-            false if self.basis == Basis::Spill => Some(&one.pool) == self.active.as_ref(),
-            false => self.family.as_ref().is_none_or(|it| !it.endpoints.contains(&one.endpoint)),
+        let kept = (self.active == to.active).then(|| to.served_names());
+        self.served.iter().filter(move |one| match &kept {
+            Some(kept) => !kept.contains(&one.endpoint),
+            None if self.basis == Basis::Spill => Some(&one.pool) == self.active.as_ref(),
+            None => self.family.as_ref().is_none_or(|it| !it.endpoints.contains(&one.endpoint)),
         })
     }
 
@@ -532,5 +539,33 @@ impl EndpointHealth {
     /// Returns the observers' verdict; unknown if it is stale.
     pub fn known(&self) -> Verdict {
         if self.stale { Verdict::Unknown } else { self.judged }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::format;
+    use core::net::Ipv4Addr;
+
+    use super::*;
+
+    fn selection(numbers: &[u8]) -> Selection {
+        let served = numbers.iter().map(|number| Served {
+            pool: PoolName::new("eu").expect("a label"),
+            endpoint: EndpointName::new(&format!("e{number}")).expect("a label"),
+            address: Address::Ip(Ipv4Addr::new(10, 0, 0, *number).into()),
+            port: 80,
+            weight: 1,
+        });
+        Selection { served: served.collect(), ..Selection::default() }
+    }
+
+    #[test]
+    fn a_change_within_a_pool_leaves_the_removed_endpoints_in_their_order() {
+        let from = selection(&[4, 3, 2, 1]);
+        let to = selection(&[1, 5, 3]);
+        let left: Vec<Served> = from.left_by(&to).cloned().collect();
+        assert_eq!(left, selection(&[4, 2]).served);
+        assert_eq!(from.left_by(&from).count(), 0);
     }
 }

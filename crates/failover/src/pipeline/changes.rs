@@ -2,7 +2,6 @@
 //!
 //! A stale verdict starts no change. It counts only once a fresh failure forces one.
 
-use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
 use holdfast_types::id::EndpointName;
@@ -62,7 +61,7 @@ impl<'a> Pipeline<'a> {
         if !self.has_failures || !memory.admission.iter().any(awaits_removal) {
             return memory.clone();
         }
-        let served: BTreeSet<&EndpointName> = answer.served.iter().map(|it| &it.endpoint).collect();
+        let served = answer.served_names();
         memory.with(Admission::Out, |name| {
             self.health(name).judged == Verdict::Down && !served.contains(name)
         })

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
 
-use holdfast_types::id::EndpointName;
+use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::spec::{self, AddressFamily, Endpoint, Mode, Policy, Pool};
 use holdfast_types::time::Timestamp;
 
@@ -133,12 +133,14 @@ impl<'a> Pipeline<'a> {
         let is_unfit =
             |it: &Served| self.has_failed(&it.endpoint) || self.health(&it.endpoint).drained;
         let destination = self.pool(from.destination(to));
-        let is_urgent = from.left_by(to).all(is_unfit)
-            || destination.is_some_and(|pool| self.is_preferred(pool, Precedence::Failover));
+        let is_urgent = || {
+            from.left_by(to).all(is_unfit)
+                || destination.is_some_and(|pool| self.is_preferred(pool, Precedence::Failover))
+        };
         match motive {
             Motive::FirstVerdict => NewEndpoint,
             Motive::Load => WithinPool,
-            _ if is_move && is_urgent => Failover,
+            _ if is_move && is_urgent() => Failover,
             Motive::Failback { .. } => Failback,
             _ if !is_move => WithinPool,
             Motive::Recovery { .. } => Failback,
@@ -165,13 +167,14 @@ impl<'a> Pipeline<'a> {
 
     /// Returns the number of failed endpoints whose removal counts against the cluster's limit.
     pub(super) fn counted_removals(&self, from: &Selection, to: &Selection) -> usize {
-        if from.pool_move(to).is_some() || [from.basis, to.basis].contains(&Basis::AllDown) {
+        if !self.has_failures
+            || from.pool_move(to).is_some()
+            || [from.basis, to.basis].contains(&Basis::AllDown)
+        {
             return 0;
         }
-        from.served
-            .iter()
+        from.left_by(to)
             .filter(|it| self.has_failed(&it.endpoint) && !self.is_excluded(&it.endpoint))
-            .filter(|it| to.served.iter().all(|kept| kept.endpoint != it.endpoint))
             .filter(|it| !self.is_exempt_removal(it))
             .count()
     }
@@ -194,9 +197,16 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if an endpoint leaves without limit, because its whole pool is down.
     fn is_exempt_removal(&self, served: &Served) -> bool {
-        let is_dead =
-            |pool: &Pool| !pool.endpoints.iter().any(|it| self.health(&it.name).can_serve());
+        let is_dead = |pool: &Pool| self.dead_pools().contains(&pool.name);
         self.inputs.limits.exempts_outages && self.pool(Some(&served.pool)).is_some_and(is_dead)
+    }
+
+    fn dead_pools(&self) -> &BTreeSet<PoolName> {
+        self.dead_pools.get_or_init(|| {
+            let can_serve = |endpoint: &Endpoint| self.health(&endpoint.name).can_serve();
+            let dead = self.pools.iter().filter(|pool| !pool.endpoints.iter().any(can_serve));
+            dead.map(|pool| pool.name.clone()).collect()
+        })
     }
 }
 

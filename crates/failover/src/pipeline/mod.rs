@@ -143,6 +143,8 @@ struct Pipeline<'a> {
     forced: BTreeMap<&'a EndpointName, Verdict>,
     /// The endpoints of the previous answer, which most decisions do not need.
     previously_served: OnceCell<BTreeSet<EndpointName>>,
+    /// The pools in which no endpoint can serve.
+    dead_pools: OnceCell<BTreeSet<PoolName>>,
 }
 
 /// A decision in progress.
@@ -172,6 +174,7 @@ impl<'a> Pipeline<'a> {
             has_failures: inputs.health.values().any(|health| health.judged == Verdict::Down),
             forced: health::forced_endpoints(&inputs),
             previously_served: OnceCell::new(),
+            dead_pools: OnceCell::new(),
         };
         let mut pools: Vec<&Pool> = inputs.spec.pools.iter().collect();
         pools.sort_by_key(|pool| pipeline.usual_rank(pool));

@@ -45,8 +45,9 @@ impl ServiceState {
         let pool = self.reporting_pool(name)?;
         let served = &self.selection.served;
         let is_idle = served.iter().all(|it| it.pool != *name);
+        let served_names = self.selection.served_names();
         let contribution = |endpoint: &Endpoint| {
-            let counts = is_idle || served.iter().any(|it| it.endpoint == endpoint.name);
+            let counts = is_idle || served_names.contains(&endpoint.name);
             if counts { self.capacity_percent(&endpoint.name) } else { 0 }
         };
         let share = if is_idle { Some(0) } else { self.carried_traffic_share(name, report) };

@@ -11,6 +11,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cell::LazyCell;
 use core::time::Duration;
 
 use holdfast_failover::quorum::Verdict;
@@ -408,11 +409,12 @@ impl State {
     fn abandoned(&self, id: &ServiceId) -> Vec<EndpointName> {
         let service = self.data.services.get(id).filter(|it| !it.leased.is_empty());
         let Some(service) = service else { return Vec::new() };
+        let served = LazyCell::new(|| service.selection.served_names());
         let is_abandoned = |name: &&EndpointName| {
             service.endpoints.get(*name).is_some_and(|one| one.verdict == Verdict::Down)
                 && service.leased.contains_key(*name)
                 && self.live_lease(service, name).is_none()
-                && service.selection.served.iter().all(|one| one.endpoint != **name)
+                && !served.contains(*name)
         };
         let of_pools = service.spec.pools.iter().flat_map(|pool| {
             let names = pool.endpoints.iter().map(|one| &one.name);

@@ -136,10 +136,9 @@ fn event_of(
     if to.basis == Basis::AllDown {
         return None;
     }
-    let stays = |old: &Served| to.served.iter().any(|new| new.endpoint == old.endpoint);
     let ([from, to], family) = if let Some([Some(old), Some(new)]) = from.pool_move(to) {
         ([old.to_string(), new.to_string()], from.approval(to).and_then(|it| it.family))
-    } else if from.served.iter().any(stays) {
+    } else if !from.served_names().is_disjoint(&to.served_names()) {
         return None;
     } else {
         let ends = [from.served.first()?, to.served.first()?];
