@@ -41,7 +41,7 @@ impl<'a> Pipeline<'a> {
             let mut next = draft.memory.clone();
             for (pool, endpoint) in self.inputs.spec.endpoints() {
                 if !next.is_serving(pool) && self.awaits_admission(endpoint, &next) {
-                    next.admission.insert(endpoint.name.clone(), Admission::In);
+                    next.set_admission(&endpoint.name, Admission::In);
                 }
             }
             self.adopt_if_invisible(draft, next);

@@ -1,6 +1,7 @@
 //! What one decision passes on to the next.
 
 use alloc::collections::BTreeMap;
+use alloc::rc::Rc;
 use alloc::vec::Vec;
 
 use holdfast_types::id::{EndpointName, PoolName};
@@ -20,7 +21,8 @@ pub(super) struct Memory<'a> {
     pub(super) stays_below_min_up: bool,
     /// The pool that serves the address family which the serving pool lacks.
     pub(super) family_pool: Option<&'a Pool>,
-    pub(super) admission: SmallMap<EndpointName, Admission>,
+    /// The admission of every declared endpoint. Copies share it until one of them changes it.
+    pub(super) admission: Rc<SmallMap<EndpointName, Admission>>,
     /// The percentage of its weight that each degraded endpoint keeps.
     pub(super) lowered: BTreeMap<EndpointName, u8>,
     /// The pools that may take a spill.
@@ -36,6 +38,10 @@ fn name_of(pool: Option<&Pool>) -> Option<&PoolName> {
 impl Memory<'_> {
     pub(super) fn admission_of(&self, endpoint: &Endpoint) -> Admission {
         self.admission.get(&endpoint.name).copied().unwrap_or(Admission::New)
+    }
+
+    pub(super) fn set_admission(&mut self, endpoint: &EndpointName, admission: Admission) {
+        Rc::make_mut(&mut self.admission).insert(endpoint.clone(), admission);
     }
 
     pub(super) fn is_admitted(&self, endpoint: &Endpoint) -> bool {
@@ -61,9 +67,9 @@ impl Memory<'_> {
         selects: impl Fn(&EndpointName) -> bool,
     ) -> Self {
         let mut next = self.clone();
-        for (name, present) in &mut next.admission {
-            if selects(name) {
-                *present = admission;
+        for (name, present) in self.admission.iter() {
+            if *present != admission && selects(name) {
+                next.set_admission(name, admission);
             }
         }
         next
@@ -74,7 +80,7 @@ impl Memory<'_> {
         Automatic {
             active: name_of(self.home).cloned(),
             detour: None,
-            admission: self.admission,
+            admission: Rc::unwrap_or_clone(self.admission),
             family_pool: name_of(self.family_pool).cloned(),
             lowered: self.lowered,
             spill_pools: self.spill_pools,
@@ -95,5 +101,31 @@ impl PartialEq for Memory<'_> {
             && self.lowered == other.lowered
             && self.spill_pools == other.spill_pools
             && self.spill_capacities == other.spill_capacities
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn admissions_are_copied_only_when_one_changes() {
+        let name = EndpointName::new("e1").expect("a label");
+        let memory = Memory {
+            home: None,
+            serving: None,
+            stays_below_min_up: false,
+            family_pool: None,
+            admission: Rc::new(SmallMap::from_iter([(name.clone(), Admission::In)])),
+            lowered: BTreeMap::new(),
+            spill_pools: Vec::new(),
+            spill_capacities: BTreeMap::new(),
+        };
+        let unchanged = memory.with(Admission::In, |_| true);
+        assert!(Rc::ptr_eq(&unchanged.admission, &memory.admission));
+
+        let changed = memory.with(Admission::Out, |_| true);
+        assert_eq!(changed.admission.get(&name), Some(&Admission::Out));
+        assert_eq!(memory.admission.get(&name), Some(&Admission::In));
     }
 }

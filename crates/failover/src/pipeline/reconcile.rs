@@ -4,6 +4,8 @@
 //! it empties hands over to one that is up. Only if there is none, new endpoints are served before
 //! their first verdict.
 
+use alloc::rc::Rc;
+
 use holdfast_types::spec::{EndpointIndex, Policy, Pool};
 
 use super::health::has_min_up;
@@ -58,7 +60,7 @@ impl<'a> Pipeline<'a> {
             serving: self.pool(answer.active.as_ref()),
             stays_below_min_up: false,
             family_pool: self.pool(stored.family_pool.as_ref()),
-            admission: admissions.collect(),
+            admission: Rc::new(admissions.collect()),
             lowered: stored.lowered.clone(),
             spill_pools: stored.spill_pools.clone(),
             spill_capacities: (*stored.spill_capacities).clone(),
@@ -151,7 +153,7 @@ impl<'a> Pipeline<'a> {
             for (pool, endpoint) in self.inputs.spec.endpoints() {
                 let is_needed = memory.home.is_none() || memory.is_home(pool);
                 if is_needed && memory.admission_of(endpoint) == Admission::New {
-                    memory.admission.insert(endpoint.name.clone(), Admission::In);
+                    memory.set_admission(&endpoint.name, Admission::In);
                 }
             }
         }
