@@ -22,8 +22,10 @@ impl<'a> Pipeline<'a> {
         self.update_unserved(draft);
         self.fail_over(draft);
         let is_outage = draft.answer.basis == Basis::AllDown;
-        for (pool, endpoint) in self.inputs.spec.endpoints() {
-            self.admit(draft, pool, endpoint, is_outage);
+        if self.any_awaits_admission(&draft.memory) {
+            for (pool, endpoint) in self.inputs.spec.endpoints() {
+                self.admit(draft, pool, endpoint, is_outage);
+            }
         }
         self.fail_back(draft, is_outage);
         self.fail_family_back(draft);
@@ -37,7 +39,7 @@ impl<'a> Pipeline<'a> {
     fn update_unserved(&self, draft: &mut Draft<'a>) {
         let next = self.without_unserved_failures(&draft.memory, &draft.answer);
         self.adopt_if_invisible(draft, next);
-        if draft.answer.basis != Basis::AllDown {
+        if draft.answer.basis != Basis::AllDown && self.any_awaits_admission(&draft.memory) {
             let mut next = draft.memory.clone();
             for (pool, endpoint) in self.inputs.spec.endpoints() {
                 if !next.is_serving(pool) && self.awaits_admission(endpoint, &next) {
@@ -139,6 +141,12 @@ impl<'a> Pipeline<'a> {
         }
         self.fail_family_over(&mut memory);
         memory
+    }
+
+    fn any_awaits_admission(&self, memory: &Memory<'a>) -> bool {
+        memory.admission.iter().any(|(name, admission)| {
+            *admission != Admission::In && self.health(name).known() == Verdict::Up
+        })
     }
 
     fn awaits_admission(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {

@@ -73,8 +73,9 @@ impl<'a> Pipeline<'a> {
             false => self.is_up(pool, memory),
         };
         let fit = self.pools.iter().filter(|pool| self.spills() && is_fit(pool));
-        let names = self.inputs.health.keys();
-        let limits = names.filter_map(|name| self.weight_limit(name).map(|it| (name.clone(), it)));
+        let degraded = self.inputs.health.iter().filter(|(_, it)| it.weight_percent.is_some());
+        let limits =
+            degraded.filter_map(|(name, _)| self.weight_limit(name).map(|it| (name.clone(), it)));
         let mut next = memory.clone();
         next.spill_pools = fit.map(|pool| pool.name.clone()).collect();
         next.lowered = limits.collect();

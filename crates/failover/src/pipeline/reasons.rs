@@ -21,8 +21,9 @@ impl<'a> Pipeline<'a> {
     ) -> Option<Cause> {
         let from = &draft.answer;
         let is_down = |served: &Served| self.health(&served.endpoint).judged == Verdict::Down;
-        let served_a_failure =
-            from.basis != Basis::AllDown && self.inputs.previous.answer.served.iter().any(is_down);
+        let served_a_failure = self.has_failures
+            && from.basis != Basis::AllDown
+            && self.inputs.previous.answer.served.iter().any(is_down);
         let leaves_only_failures = from.changes_pool(to)
             && from.left_by(to).next().is_some()
             && from.left_by(to).all(|served| self.has_failed(&served.endpoint));
