@@ -34,6 +34,9 @@ impl ServiceState {
 
     /// Returns the time of the oldest verdict on a failed endpoint in the answer, if there is one.
     pub(crate) fn failed_at(&self) -> Option<Timestamp> {
+        if !self.has_failures() {
+            return None;
+        }
         let served = self.selection.served.iter().filter_map(|it| self.endpoints.get(&it.endpoint));
         served.filter(|endpoint| endpoint.has_failed()).map(|endpoint| endpoint.since).min()
     }

@@ -10,9 +10,16 @@ use holdfast_types::logic_version::DUAL_STACK;
 use holdfast_types::spec::{AddressFamily, Pool};
 
 use crate::monitoring::monitor::Monitor;
-use crate::{ServiceState, Snapshot};
+use crate::{EndpointState, ServiceState, Snapshot};
 
 impl ServiceState {
+    /// Returns `true` if any endpoint is down or ejected.
+    ///
+    /// One pass over the endpoints is much cheaper than looking up each of them by name.
+    pub(crate) fn has_failures(&self) -> bool {
+        self.endpoints.values().any(EndpointState::has_failed)
+    }
+
     fn is_down(&self, endpoint: &EndpointName) -> bool {
         self.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
     }
@@ -22,6 +29,14 @@ impl ServiceState {
         let state = self.endpoints.get(name);
         state.is_some_and(|it| it.verdict == Verdict::Down || it.ejected)
             || self.excludes_by_role(name)
+    }
+
+    /// Returns the number of served endpoints that fail their clients.
+    fn count_failing_served(&self) -> usize {
+        if !self.has_failures() && !self.spec.follows_primary() {
+            return 0;
+        }
+        self.selection.served.iter().filter(|one| self.fails_clients(&one.endpoint)).count()
     }
 
     /// Returns the outage that an outdated answer causes for the clients of a provider.
@@ -68,7 +83,7 @@ pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
 /// Returns the outage with the current answer. Most clients of IPv6 can fall back to IPv4.
 pub(crate) fn outage_of_answer(data: &Snapshot, service: &ServiceState) -> Outage {
     let (served, family) = (&service.selection.served, service.failing_family(data));
-    let dead = served.iter().filter(|one| service.fails_clients(&one.endpoint)).count();
+    let dead = service.count_failing_served();
     let is_whole = service.selection.refused || dead > 0 && dead == served.len();
     if is_whole
         || service.write_outage().is_some_and(|it| it.alerts)

@@ -309,6 +309,9 @@ impl OfService<'_> {
     /// Judges each endpoint, and how many are left.
     fn judge_endpoints(&mut self) {
         let service = self.service;
+        if !service.has_failures() {
+            return;
+        }
         let (mut up, mut down) = (Vec::new(), 0_usize);
         for (pool, endpoint) in service.spec.endpoints() {
             match self.verdict(&endpoint.name) {
@@ -342,6 +345,9 @@ impl OfService<'_> {
     /// Judges the pools that serve no clients because they failed, and what is left of the others.
     fn judge_pools(&mut self, orders: &[&Override]) {
         let service = self.service;
+        if !service.has_failures() && service.selection.family.is_none() {
+            return;
+        }
         let (pools, selection) = (&service.spec.pools, &service.selection);
         let serving = pools.iter().find(|pool| Some(&pool.name) == selection.active.as_ref());
         let (mut up, mut down) = (0, 0);

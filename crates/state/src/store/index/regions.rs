@@ -198,14 +198,20 @@ fn failed_regions(service: &ServiceState) -> impl Iterator<Item = Option<&Region
 /// Counts the endpoints of a service by region.
 fn counts(service: &ServiceState) -> Counts {
     let mut counts = Counts::default();
-    for (pool, endpoint) in service.spec.endpoints() {
+    let is_healthy =
+        service.endpoints.values().all(|it| it.verdict != Verdict::Down && !it.never_up);
+    for pool in service.spec.pools.iter().filter(|pool| !pool.endpoints.is_empty()) {
         let Some(region) = &pool.region else { continue };
-        let state = service.endpoints.get(&endpoint.name);
-        let is_down = state.is_some_and(|state| state.verdict == Verdict::Down);
         let mut presence = counts.get(region).copied().unwrap_or_default();
-        if state.is_none_or(|state| !state.never_up) {
-            presence.endpoints.all += 1;
-            presence.endpoints.down += usize::from(is_down);
+        presence.endpoints.all += pool.endpoints.len();
+        if !is_healthy {
+            for state in pool.endpoints.iter().filter_map(|it| service.endpoints.get(&it.name)) {
+                if state.never_up {
+                    presence.endpoints.all -= 1;
+                } else if state.verdict == Verdict::Down {
+                    presence.endpoints.down += 1;
+                }
+            }
         }
         presence.is_evacuated |= service.guidance.evacuates(&pool.name);
         counts.insert(region.clone(), presence);
