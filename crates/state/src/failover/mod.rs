@@ -26,6 +26,7 @@ mod renames;
 mod replay_spool;
 pub(crate) mod reroutes;
 pub mod sweeps;
+pub(crate) mod tally_cache;
 pub mod traffic;
 mod ttl;
 pub(crate) mod verdicts;

@@ -64,6 +64,11 @@ impl<'a> Observers<'a> {
         }
     }
 
+    /// Returns the region whose observers are left out, because the endpoint is in it.
+    pub(super) fn excluded_region(self) -> Option<&'a RegionName> {
+        self.selection.and_then(|(_, region)| region)
+    }
+
     fn selects(self, agent: &Agent) -> bool {
         self.selection.is_none_or(|(it, region)| it.includes((&agent.name, &agent.region), region))
     }

@@ -16,6 +16,7 @@ use holdfast_types::spec::{CheckKind, EndpointIndex, Service};
 use holdfast_types::time::Timestamp;
 
 use super::observers::Observers;
+use super::tally_cache::TallyCache;
 use super::vote_signatures::signed_votes;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -38,10 +39,12 @@ impl State {
             let (voters, logic_version) = (&data.membership.voters, *data.logic_version);
             let all = Observers::new(data.agents, voters, logic_version);
             let declared = EndpointIndex::new(&service.spec);
+            let mut tallies = TallyCache::new(&service.spec);
             for (name, endpoint) in &mut service.endpoints {
                 let before = endpoint.verdict;
                 let observers = all.at(&declared, name);
-                let bench = EndpointCheckResults::of(&service.spec, endpoint, observers);
+                let bench =
+                    EndpointCheckResults::of(&service.spec, endpoint, observers, &mut tallies);
                 let after = combine::health(&service.spec, endpoint.verdicts());
                 changed.extend(bench.changed().map(|ruling| (name.clone(), ruling.clone())));
                 if bench.is_stale(&service.spec, after) {
@@ -113,13 +116,18 @@ struct Ruling {
 
 impl EndpointCheckResults {
     /// Counts the opinions of every check, and stores the results.
-    fn of(spec: &Service, endpoint: &mut EndpointState, observers: Observers<'_>) -> Self {
+    fn of(
+        spec: &Service,
+        endpoint: &mut EndpointState,
+        observers: Observers<'_>,
+        tallies: &mut TallyCache<'_>,
+    ) -> Self {
         let rule = |(check, state): (&CheckName, &mut CheckState)| {
             let was = state.verdict;
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
-            let tally = (!heartbeat).then(|| observers.tally(spec, state));
-            if let Some(verdict) = tally.as_ref().and_then(|tally| tally.result) {
+            let tally = if heartbeat { None } else { Some(tallies.tally(observers, state)) };
+            if let Some(verdict) = tally.and_then(|tally| tally.result) {
                 state.verdict = verdict;
             }
             let fresh = tally.is_none_or(|tally| !tally.stale);
@@ -161,7 +169,7 @@ pub(crate) fn recount(
     copy: &mut EndpointState,
     observers: Observers<'_>,
 ) -> Verdict {
-    EndpointCheckResults::of(spec, copy, observers);
+    EndpointCheckResults::of(spec, copy, observers, &mut TallyCache::new(spec));
     combine::health(spec, copy.verdicts())
 }
 

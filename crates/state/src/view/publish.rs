@@ -31,6 +31,7 @@ use holdfast_types::zone::signing::ZoneKey;
 use self::zone_names::{answers_at, refuse_missing, static_names};
 use crate::failover::endpoint_delta::EndpointDelta;
 use crate::failover::observers::Observers;
+use crate::failover::tally_cache::TallyCache;
 use crate::failover::verdicts::is_heartbeat;
 use crate::failover::vote_signatures::signature_of;
 use crate::store::index::zone_records::ZoneRecords;
@@ -590,6 +591,7 @@ fn endpoint_leases(data: &Snapshot, state: &ServiceState) -> BTreeMap<EndpointNa
 
 fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> ServiceStatus {
     let declared = EndpointIndex::new(&state.spec);
+    let mut tallies = TallyCache::new(&state.spec);
     let endpoints = state.endpoints.iter().map(|(name, endpoint)| {
         let observers = Observers::for_indexed_endpoint(data, &declared, name);
         let checks: Vec<CheckStatus> = endpoint
@@ -601,12 +603,12 @@ fn status_of(data: &Snapshot, state: &ServiceState, common: &mut Common) -> Serv
                     .iter()
                     .filter_map(|one| signature_of(state_of_check, one.agent, one.region));
                 let signed_by = signed.map(|vote| vote.ballot.agent).collect();
-                let tally = observers.tally(&state.spec, state_of_check);
+                let tally = tallies.tally(observers, state_of_check);
                 CheckStatus {
                     check: check.clone(),
                     fingerprint: state_of_check.fingerprint,
                     verdict: state_of_check.verdict,
-                    tally: intern(&mut common.tallies, &tally),
+                    tally: intern(&mut common.tallies, tally),
                     opinions,
                     signed_by,
                     comparison: state_of_check.comparison.clone(),
