@@ -39,8 +39,13 @@ impl Common {
         all: &Opinions,
         agents: &BTreeMap<AgentId, AgentState>,
     ) -> CountedOpinions {
-        let regions = all.iter().map(|(agent, one)| counted_region(agents, *agent, one).cloned());
-        let regions: Vec<Option<RegionName>> = regions.collect();
+        let regions = all.iter().map(|(agent, one)| counted_region(agents, *agent, one));
+        if let Some(last) = self.regions.first()
+            && last.iter().map(Option::as_ref).eq(regions.clone())
+        {
+            return CountedOpinions::new(all.clone(), Arc::clone(last));
+        }
+        let regions: Vec<Option<RegionName>> = regions.map(|region| region.cloned()).collect();
         CountedOpinions::new(all.clone(), intern(&mut self.regions, &regions[..]))
     }
 }
