@@ -36,6 +36,16 @@ fn number<const N: usize>(bytes: &[u8; N]) -> u128 {
     u128::from_be_bytes(padded)
 }
 
+/// Returns a number that has the order of an inline text.
+///
+/// The halves overlap by one byte, so that each is a single load. [`number`] needs four in all.
+#[inline]
+fn sort_key(bytes: &[u8; INLINE_BYTES]) -> u128 {
+    let high = u64::from_be_bytes(*bytes.first_chunk().expect("at least 8 bytes"));
+    let low = u64::from_be_bytes(*bytes.last_chunk().expect("at least 8 bytes"));
+    (u128::from(high) << 64) | u128::from(low)
+}
+
 impl IdText {
     /// Creates a text from its consecutive parts.
     pub(crate) fn concat(parts: &[&str]) -> Self {
@@ -89,7 +99,7 @@ impl Ord for IdText {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
         match (&self.0, &other.0) {
-            (Storage::Inline(a), Storage::Inline(b)) => number(a).cmp(&number(b)),
+            (Storage::Inline(a), Storage::Inline(b)) => sort_key(a).cmp(&sort_key(b)),
             _ => self.cmp_shared(other),
         }
     }
