@@ -74,7 +74,7 @@ const fn slot_of(name: &str) -> usize {
 }
 
 /// Places of the shapes in `SHAPES`, each at the first free slot from its own on.
-const SLOTS: [u16; 1024] = {
+static SLOTS: [u16; 1024] = {
     let mut slots = [u16::MAX; 1024];
     let mut place = 0;
     while place < SHAPES.len() {

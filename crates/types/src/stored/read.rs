@@ -14,6 +14,7 @@ use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess
 use serde::{Deserialize, Deserializer};
 
 use super::lookup::{LOOSE, Part, shape_of};
+use super::same_name;
 
 /// Names of a type's parts in the source.
 type Names = &'static [&'static str];
@@ -57,7 +58,9 @@ impl<'de> Reader<'de> {
         let Some(variants) = self.listed(name) else { return Ok((tag, None)) };
         let variant = variants.get(tag);
         let index = match variant {
-            Some(variant) if names.get(tag) == Some(&variant.name) => Some(tag),
+            Some(variant) if names.get(tag).is_some_and(|name| same_name(name, variant.name)) => {
+                Some(tag)
+            }
             Some(variant) => names.iter().position(|name| *name == variant.name),
             None => tag.checked_sub(LOOSE as usize),
         };
@@ -189,7 +192,7 @@ impl Items<'_, '_> {
         let name = self.names[self.names.len() - left - 1];
         let version = self.reader.version;
         let next_stored = |parts: &[Part]| parts.iter().position(|part| part.is_known_to(version));
-        let place = next_stored(listed).filter(|place| listed[*place].name == name);
+        let place = next_stored(listed).filter(|place| same_name(listed[*place].name, name));
         self.reader.absent = place.is_none();
         if let Some(place) = place {
             *listed = &listed[place + 1..];
