@@ -119,11 +119,12 @@ impl Session {
             let client = self.client_for(bytes.clone()).await?;
             client.put(&key, bytes.clone().into()).await.map_err(failure)?;
         }
-        match self.get(name).await {
+        match self.download(name).await {
             Ok(read) if read == bytes => Ok(()),
             // Credentials may be for writing only. The server has checked the MD5.
             Err(error) if is_denied(&error) => Ok(()),
             Err(error) => {
+                let error = failure(error);
                 Err(Passing.because(format!("cannot read the uploaded file back: {error}")))
             }
             Ok(_) => {
@@ -163,8 +164,12 @@ impl Session {
     }
 
     pub(super) async fn get(&self, name: &str) -> Result<Vec<u8>, StoreFailure> {
-        let found = self.client.get(&self.key(name)).await.map_err(failure)?;
-        found.bytes().await.map(Vec::from).map_err(failure)
+        self.download(name).await.map(Vec::from).map_err(failure)
+    }
+
+    async fn download(&self, name: &str) -> object_store::Result<Bytes> {
+        let found = self.client.get(&self.key(name)).await?;
+        found.bytes().await
     }
 
     pub(super) async fn list(&self, prefix: &str) -> Result<Vec<StoredFile>, StoreFailure> {

@@ -27,6 +27,22 @@ pub enum Peer {
     Issuer,
 }
 
+/// A failed request, as the transport passes it through the library.
+#[derive(Debug, thiserror::Error)]
+#[error("{failure}")]
+pub(super) struct RequestError {
+    #[source]
+    pub(super) failure: StoreFailure,
+    /// The bucket accepts the credentials, but they lack the permission for this request.
+    is_denied: bool,
+}
+
+impl From<StoreFailure> for RequestError {
+    fn from(failure: StoreFailure) -> Self {
+        Self { failure, is_denied: false }
+    }
+}
+
 /// Returns the transport's failure behind an error of the library, if there is one.
 pub fn cause(error: &(dyn Error + 'static)) -> Option<StoreFailure> {
     error.downcast_ref::<StoreFailure>().cloned().or_else(|| cause(error.source()?))
@@ -58,7 +74,7 @@ pub(super) fn refusal(
     answer: &FileAnswer,
     is_xml: bool,
     hidden: &[Secret],
-) -> Option<StoreFailure> {
+) -> Option<RequestError> {
     let is_success = matches!(answer.status, 200..=299);
     if is_success && !is_xml {
         return None;
@@ -69,12 +85,15 @@ pub(super) fn refusal(
     }
     // The other elements quote the signed request.
     let (code, message) = (element(&text, "Code"), element(&text, "Message"));
-    let (kind, next) = match code {
+    let specific = match code {
         "AccessDenied" if UNTIMELY.iter().any(|words| message.contains(words)) => {
-            (Lasting, CLOCK_ADVICE)
+            Some((Lasting, CLOCK_ADVICE))
         }
-        _ => judged(answer.status, code),
+        _ => classify_specific_error(answer.status, code),
     };
+    let is_denied =
+        peer == Peer::Bucket && specific.is_none() && matches!(answer.status, 401 | 403);
+    let (kind, next) = specific.unwrap_or_else(|| classify_status(answer.status));
     let (kind, next) = match peer {
         Peer::Bucket => (kind, next),
         Peer::Issuer
@@ -89,11 +108,13 @@ pub(super) fn refusal(
         code => Secret::all_hidden_in(hidden, &format!("{code}: {message}")),
     };
     let said = format!("{} {}", answer.status, said.trim_end_matches([' ', ':', '.']));
-    Some(kind.because(format!("it {RESPONDED} {}; {next}", said.trim_end())))
+    let failure = kind.because(format!("it {RESPONDED} {}; {next}", said.trim_end()));
+    Some(RequestError { failure, is_denied })
 }
 
-fn judged(status: u16, code: &str) -> (StoreFailureKind, &'static str) {
-    match (status, code) {
+/// Returns the kind and the next step of a response that identifies its cause.
+fn classify_specific_error(status: u16, code: &str) -> Option<(StoreFailureKind, &'static str)> {
+    Some(match (status, code) {
         (_, "NoSuchKey") => (Absent, "the file does not exist"),
         (_, "NoSuchBucket") => (Lasting, "create the bucket, or correct its name"),
         (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken") => {
@@ -114,8 +135,15 @@ fn judged(status: u16, code: &str) -> (StoreFailureKind, &'static str) {
         (_, "BadDigest" | "IncompleteBody" | "RequestTimeout") => {
             (Passing, "check the network and any proxies")
         }
-        (401 | 403, _) => (Lasting, PERMISSIONS_ADVICE),
-        (200..=299 | 408 | 429 | 500..=599, _) => (Passing, "check the server if this persists"),
+        _ => return None,
+    })
+}
+
+/// Returns the kind and the next step of any other error response.
+fn classify_status(status: u16) -> (StoreFailureKind, &'static str) {
+    match status {
+        401 | 403 => (Lasting, PERMISSIONS_ADVICE),
+        200..=299 | 408 | 429 | 500..=599 => (Passing, "check the server if this persists"),
         _ => (Lasting, "check `url` and `endpoint`"),
     }
 }
@@ -125,9 +153,12 @@ fn element<'a>(xml: &'a str, name: &str) -> &'a str {
     rest.split('<').next().unwrap_or_default()
 }
 
-/// Tells whether the server knows the credentials, and denies them this request.
-pub fn is_denied(error: &StoreFailure) -> bool {
-    error.why.ends_with(PERMISSIONS_ADVICE)
+/// Returns `true` for an error of the library that a missing permission on the bucket caused.
+pub fn is_denied(error: &(dyn Error + 'static)) -> bool {
+    match error.downcast_ref::<RequestError>() {
+        Some(request) => request.is_denied,
+        None => error.source().is_some_and(is_denied),
+    }
 }
 
 /// Returns the error for a request without an answer.

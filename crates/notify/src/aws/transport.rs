@@ -1,7 +1,7 @@
 //! Sends the requests of `object_store` through the agent's outbound HTTP client.
 //!
-//! Error responses become a [`StoreFailure`] here, because the library's own errors quote whole
-//! response bodies, which may contain signatures and tokens.
+//! Error responses become a [`super::StoreFailure`] here, because the library's own errors quote
+//! whole response bodies, which may contain signatures and tokens.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,9 +15,9 @@ use object_store::client::{
 use object_store::{ClientOptions, HeaderMap, HeaderValue};
 use url::Url;
 
+use super::MAX_FILE_BYTES;
 use super::StoreFailureKind::{Lasting, Passing};
-use super::errors::{Peer, not_s3, refusal, unanswered};
-use super::{MAX_FILE_BYTES, StoreFailure};
+use super::errors::{Peer, RequestError, not_s3, refusal, unanswered};
 use crate::{Courier, FileAnswer, FileRequest, Secret};
 
 /// The most bytes of a response that is not a file.
@@ -47,7 +47,7 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let FileAnswer { etag, body, .. } = self.send(request).await.map_err(|error| {
             // The library always retries the first kind, and never the second.
-            let kind = match error.kind {
+            let kind = match error.failure.kind {
                 Passing => HttpErrorKind::Request,
                 _ => HttpErrorKind::Unknown,
             };
@@ -64,7 +64,7 @@ impl HttpService for Transport {
 }
 
 impl Transport {
-    async fn send(&self, request: HttpRequest) -> Result<FileAnswer, StoreFailure> {
+    async fn send(&self, request: HttpRequest) -> Result<FileAnswer, RequestError> {
         let (head, body) = request.into_parts();
         let url = Url::parse(&head.uri.to_string());
         let url = url.map_err(|error| Lasting.because(format!("its URL is invalid: {error}")))?;
@@ -91,7 +91,7 @@ impl Transport {
         // The library would read any web page as an empty listing.
         let is_listing = is_read && !is_file;
         if is_listing && !String::from_utf8_lossy(&answer.body).contains("ListBucketResult") {
-            return Err(not_s3());
+            return Err(not_s3().into());
         }
         Ok(answer)
     }
