@@ -73,18 +73,19 @@ pub(crate) fn provider(challenge: &Challenge) -> Provider {
     }
     let courier = Courier::new(|_| Ok(())).with_outbound(outbound);
     Provider::new(challenge.issuer.clone(), courier, Arc::new(SystemClock))
+        .with_ca_advice("set SSL_CERT_FILE to a file with the identity provider's CA certificate")
 }
 
 /// Converts an error of the identity provider. `what` completes "cannot …".
 pub(crate) fn provider_failure(what: &str, error: &OidcError) -> Failure {
     let exit = if error.temporary { Exit::Unavailable } else { Exit::Denied };
-    let next = match error.next_step.as_str() {
-        OidcError::TRUST_CA => {
-            "set SSL_CERT_FILE to a file with the identity provider's CA certificate".to_owned()
-        }
-        other => other.replace(OidcError::SIGN_IN, "run `holdfast login` again"),
-    };
-    Failure::new(exit, format!("cannot {what}: {}", error.problem)).next(next)
+    Failure::new(exit, format!("cannot {what}: {}", error.problem)).next(error.next_step.clone())
+}
+
+/// Converts the error of a token refresh. Unless it is temporary, the user needs a new login.
+fn refresh_failure(error: &OidcError) -> Failure {
+    let failure = provider_failure("refresh your login", error);
+    if error.temporary { failure } else { failure.also("run `holdfast login`") }
 }
 
 impl Bearer {
@@ -182,7 +183,7 @@ async fn refreshed(logins: Logins, old: Login) -> Result<Login, Failure> {
     let token = login.tokens.refresh_token.as_deref();
     let token = token.ok_or_else(|| ended("your login has expired"))?;
     let tokens = provider(&login.provider).refresh(&login.provider.client(), token).await;
-    login.renew(tokens.map_err(|error| provider_failure("refresh your login", &error))?);
+    login.renew(tokens.map_err(|error| refresh_failure(&error))?);
     check_token_size(&login.tokens.bearer())?;
     logins.save(&login)?;
     Ok(login)

@@ -21,8 +21,8 @@ impl OidcError {
     /// The next step for a provider whose CA is not trusted, as it applies to agents.
     pub const TRUST_CA: &'static str = "add its CA to outbound.ca in the agents' configuration";
 
-    /// The advice to sign in, which a client may replace with its own command.
-    pub const SIGN_IN: &'static str = "sign in again";
+    /// The next step for a token that cannot be used any more.
+    pub(crate) const SIGN_IN: &'static str = "sign in again";
 
     pub(crate) fn new(problem: impl Into<String>, next_step: impl Into<String>) -> Self {
         Self { problem: problem.into(), next_step: next_step.into(), temporary: false }
@@ -35,14 +35,14 @@ impl OidcError {
     }
 
     /// Creates the error for a request that got no usable response; `why` is the HTTP client's.
-    pub(crate) fn unreachable(issuer: &str, why: &str) -> Self {
+    pub(crate) fn unreachable(issuer: &str, why: &str, ca_advice: &str) -> Self {
         let Some(failure) = TrustFailure::from_reason(why) else {
             return Self::unavailable(format!(
                 "the identity provider {issuer} is unavailable: {why}"
             ));
         };
         let next_step = match failure {
-            TrustFailure::UnknownIssuer => Self::TRUST_CA,
+            TrustFailure::UnknownIssuer => ca_advice,
             TrustFailure::UnusableCertFile => "correct the file that SSL_CERT_FILE names",
             TrustFailure::InvalidCertificate => {
                 "correct the provider's certificate, and use a client certificate meanwhile"
@@ -71,12 +71,12 @@ mod tests {
     #[test]
     fn only_an_outage_advises_a_retry() {
         for (why, advice) in [
-            ("invalid peer certificate: UnknownIssuer; add its CA to outbound.ca", "add its CA"),
+            ("invalid peer certificate: UnknownIssuer; add its CA to outbound.ca", "trust its CA"),
             ("invalid peer certificate: certificate expired", "correct the provider's"),
             ("SSL_CERT_FILE: ca.der: it is DER", "correct the file"),
             ("it responded with status 502", "retry later"),
         ] {
-            let error = OidcError::unreachable("https://id.test", why);
+            let error = OidcError::unreachable("https://id.test", why, "trust its CA");
             assert!(error.next_step.starts_with(advice), "{error}");
             assert!(!error.problem.contains("outbound.ca"), "{error}");
         }

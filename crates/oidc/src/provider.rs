@@ -28,6 +28,8 @@ pub struct Provider {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) keys: KeyCache,
     courier: Courier,
+    /// The next step if the provider's CA is not trusted.
+    ca_advice: &'static str,
     metadata: Mutex<Option<Arc<Metadata>>>,
 }
 
@@ -78,7 +80,21 @@ impl Provider {
     /// Creates a provider without contacting it.
     pub fn new(issuer: String, courier: Courier, clock: Arc<dyn Clock>) -> Self {
         crate::crypto::install();
-        Self { issuer, clock, keys: KeyCache::default(), courier, metadata: Mutex::default() }
+        Self {
+            issuer,
+            clock,
+            keys: KeyCache::default(),
+            courier,
+            ca_advice: OidcError::TRUST_CA,
+            metadata: Mutex::default(),
+        }
+    }
+
+    /// Sets the next step for an untrusted CA. The default applies only to agents.
+    #[must_use]
+    pub fn with_ca_advice(mut self, advice: &'static str) -> Self {
+        self.ca_advice = advice;
+        self
     }
 
     /// Returns the issuer URL.
@@ -154,7 +170,7 @@ impl Provider {
             ) => reason,
             Err(Delivery::Done(_)) => "it sent no response".to_owned(),
         };
-        Err(OidcError::unreachable(&self.issuer, &why))
+        Err(OidcError::unreachable(&self.issuer, &why, self.ca_advice))
     }
 }
 
