@@ -44,6 +44,7 @@ struct Parts {
     field: Option<String>,
     cause: Option<RefusalCause>,
     matches_nothing: bool,
+    suggests_group: bool,
 }
 
 /// A member that was asked, and what came of it.
@@ -73,6 +74,7 @@ impl Failure {
             field: None,
             cause: None,
             matches_nothing: false,
+            suggests_group: false,
         }))
     }
 
@@ -121,13 +123,14 @@ impl Failure {
                 None => RefusalCause::from_message(&told.reason, &message),
             };
             parts.next = said(&["next_step", "next"]);
+            parts.suggests_group = told.metadata.contains_key("group");
             parts.leader = said(&["leader", "leader_hint"]).filter(|leader| !leader.is_empty());
             parts.request_id = said(&["request_id"]);
         }
         if let Some(request) = details.request_info() {
             parts.request_id = Some(request.request_id.clone());
         }
-        // Members repeat the next step in their message, for clients that show nothing else.
+        // The released API repeats the `next_step` field at the end of the message.
         let repeated = parts.next.as_ref().map(|next| format!("; {next}")).unwrap_or_default();
         let why = message.strip_suffix(repeated.as_str()).unwrap_or(&message);
         let why = reworded(why);
@@ -186,14 +189,28 @@ impl Failure {
 
     /// Another next step than the one that was given.
     pub fn instead(mut self, next: impl Into<String>) -> Self {
+        self.0.suggests_group = false;
         self.0.next = Some(next.into());
         self
     }
 
     /// A next step beside the one that was given.
-    pub fn also(self, next: impl fmt::Display) -> Self {
-        let given = self.0.next.clone();
-        self.instead(given.map_or_else(|| next.to_string(), |given| format!("{given}; {next}")))
+    pub fn also(mut self, next: impl fmt::Display) -> Self {
+        let given = self.0.next.take();
+        self.0.next =
+            Some(given.map_or_else(|| next.to_string(), |given| format!("{given}; {next}")));
+        self
+    }
+
+    /// Adds the advice to look in these region groups.
+    pub(crate) fn suggest_groups(mut self, groups: &str) -> Self {
+        self.0.suggests_group = true;
+        self.also(format!("if it is in a region group ({groups}), add --in GROUP"))
+    }
+
+    /// Returns `true` if the next step already refers the user to another group.
+    pub fn suggests_group(&self) -> bool {
+        self.0.suggests_group
     }
 
     /// The next step that is given.

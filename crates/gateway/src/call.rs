@@ -142,6 +142,7 @@ fn check_accepted(response: &DynamicMessage) -> Result<(), ApiError> {
     let problem = text("problem").unwrap_or_default();
     let next_step = text("next_step").filter(|step| !step.is_empty());
     let next_step = next_step.as_deref().unwrap_or("correct the request");
+    // The released gRPC API repeats the `next_step` field at the end of the message.
     let message = problem.strip_suffix(&format!("; {next_step}")).unwrap_or(&problem);
     Err(ApiError::new(StatusCode::CONFLICT, "NOT_ACCEPTED", message, next_step))
 }

@@ -82,6 +82,7 @@ impl From<Status> for ApiError {
         let reason = info.map_or(default_reason, |info| &info.reason).to_owned();
         let next_step = details.remove("next_step").unwrap_or_else(|| default_step.to_owned());
         let message = status.message();
+        // The released gRPC API repeats the `next_step` field at the end of the message.
         let message = message.strip_suffix(&format!("; {next_step}")).unwrap_or(message).to_owned();
         if let Some(violation) = found.bad_request().and_then(|it| it.field_violations.first()) {
             details.insert("field".to_owned(), violation.field.clone());

@@ -10,7 +10,7 @@ use crate::failure::Failure;
 /// The start of a command in advice.
 const PROGRAM: &str = "holdfast ";
 /// Commands that also find deleted declarations, which have no owner any more.
-const OF_THE_PAST: [&str; 3] = ["diff", "history", "rollback"];
+const HISTORY_COMMANDS: [&str; 3] = ["diff", "history", "rollback"];
 
 /// Adds `--in` to advice, according to the group that answered.
 pub(crate) trait GroupAdvice {
@@ -42,10 +42,9 @@ impl GroupAdvice for GroupHints {
                  global, or --in REGION",
             );
         }
-        let may_be_deleted = failure.is_about_absence() && OF_THE_PAST.contains(&command);
+        let may_be_deleted = failure.is_about_absence() && HISTORY_COMMANDS.contains(&command);
         let next = failure.next_step().map(|next| self.aim(next));
-        let is_said = next.as_ref().is_some_and(|next| next.contains("--in "));
-        match (self.unasked().filter(|_| may_be_deleted && !is_said), next) {
+        match (self.unasked().filter(|_| may_be_deleted && !failure.suggests_group()), next) {
             (Some(others), _) => failure
                 .also(format!("if it was deleted in a region group ({others}), add --in GROUP")),
             (None, Some(next)) => failure.instead(next),
@@ -55,6 +54,8 @@ impl GroupAdvice for GroupHints {
 }
 
 /// Returns the group that a command must name, if it would not find the one that answered.
+///
+/// Agents of every release suggest commands as text, so this parses the command line's syntax.
 fn group_for<'a>(hints: &'a GroupHints, command: &str) -> Option<&'a str> {
     let (scope, rest) = Scope::read(command).filter(|(_, rest)| !rest.contains("--in "))?;
     let region = hints.group.get().map(String::as_str);
@@ -129,6 +130,18 @@ mod tests {
         let advised = told(None).advise("history", absent());
         assert!(advised.to_string().contains("deleted in a region group (eu, us)"), "{advised}");
         assert_eq!(told(None).advise("explain", absent()), absent());
+    }
+
+    #[test]
+    fn a_refusal_that_names_the_owning_group_gets_no_second_hint() {
+        use tonic_types::{ErrorDetails, StatusExt as _};
+
+        let metadata = [("group", "eu"), ("next_step", "ask group eu")];
+        let metadata = metadata.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let details = ErrorDetails::with_error_info("NOT_FOUND", "holdfast", metadata);
+        let status = Status::with_error_details(tonic::Code::NotFound, "no such service", details);
+        let advised = told(None).advise("history", Failure::refused("read the history", &status));
+        assert_eq!(advised.next_step(), Some("ask group eu"));
     }
 
     #[test]

@@ -145,7 +145,7 @@ impl Client {
         if !failure.is_about_absence() || others.is_empty() || has_looked {
             return failure;
         }
-        failure.also(format!("if it is in a region group ({}), add --in GROUP", others.join(", ")))
+        failure.suggest_groups(&others.join(", "))
     }
 
     pub(super) fn address(&self, metadata: &mut MetadataMap) {

@@ -229,7 +229,8 @@ pub(super) fn repeated(
         }
         None => {
             let mut advice = advice(view, key).with_manual_at(manual);
-            advice.next_step = super::render::with_group(advice.next_step, view, cluster);
+            let target = super::render::CommandTarget::for_alert(key);
+            advice.next_step = super::render::with_group(advice.next_step, target, view, cluster);
             (advice.annotations().collect(), None)
         }
     };

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 
 use holdfast_notify::{FurtherAlert, Notification, NotificationStatus};
 use holdfast_ops::alert::{
-    Acknowledgement, Alert, AlertKey, Alerts, Attempt, ChangeNotice, Destination, FollowUpEvent,
-    FollowUpNotice, OutboxPlace, groups,
+    Acknowledgement, Alert, AlertFamily, AlertKey, Alerts, Attempt, ChangeNotice, Destination,
+    FollowUpEvent, FollowUpNotice, OutboxPlace, groups,
 };
 use holdfast_ops::resource::alert_routes;
 use holdfast_state::View;
@@ -51,13 +51,28 @@ pub(super) fn write(
     (cluster, manual): Origin<'_>,
 ) -> Notification {
     if to.is_failover() {
-        return in_its_group(failovers::write(attempt, view, (cluster, manual)), view, cluster);
+        return direct_to_group(
+            failovers::write(attempt, view, (cluster, manual)),
+            CommandTarget::Named,
+            view,
+            cluster,
+        );
     }
     if let Some(notice) = to.follow_up() {
-        return in_its_group(about_follow_up(notice, attempt.begun_at, cluster), view, cluster);
+        return direct_to_group(
+            about_follow_up(notice, attempt.begun_at, cluster),
+            CommandTarget::Numbered,
+            view,
+            cluster,
+        );
     }
     if let Some(event) = to.incident_event() {
-        return in_its_group(incident_notification(to, event, attempt, cluster), view, cluster);
+        return direct_to_group(
+            incident_notification(to, event, attempt, cluster),
+            CommandTarget::Numbered,
+            view,
+            cluster,
+        );
     }
     if let Some(change) = to.change() {
         return about_change(change, attempt.begun_at, cluster);
@@ -67,9 +82,11 @@ pub(super) fn write(
     let mut mentioned: Vec<_> = letter.firing.union(&place.known).map(mention).collect();
     mentioned.sort_by_cached_key(|one| one.rank(place.known.contains(one.key)));
     let mut mentioned = mentioned.into_iter();
-    let first = mentioned.next().map(|first| first.notification(view, manual));
+    let first = mentioned.next().map(|first| {
+        let target = CommandTarget::for_alert(first.key);
+        direct_to_group(first.notification(view, manual), target, view, cluster)
+    });
     let further = mentioned.by_ref().take(MOST_LISTED).map(|one| one.further(view)).collect();
-    let first = first.map(|first| in_its_group(first, view, cluster));
     let key = format!("{cluster}/{}", to.group);
     Notification {
         id: format!("{}/{key}", letter.number),
@@ -88,19 +105,60 @@ pub(super) fn write(
     }
 }
 
-/// Has the command of a notification ask the group that sends it.
-fn in_its_group(notification: Notification, view: &View, sender: &str) -> Notification {
-    let command = notification.command.map(|command| with_group(command, view, sender));
+/// How a suggested command identifies its object.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum CommandTarget {
+    /// By a name, or not at all.
+    Named,
+    /// By a number, which a run or an incident of another group may have too.
+    Numbered,
+}
+
+impl CommandTarget {
+    pub(super) fn for_alert(key: &AlertKey) -> Self {
+        use AlertFamily as F;
+        let command_has_subject = matches!(
+            key.family(),
+            Some(
+                F::ApprovalPending
+                    | F::DrillFailed
+                    | F::DrillRunning
+                    | F::EmergencyChange
+                    | F::EmergencyReviewOverdue
+                    | F::ResolutionLate
+                    | F::ResponseLate
+                    | F::RunFailed
+                    | F::RunNotice
+                    | F::RunWaits
+                    | F::SilenceEnds
+            )
+        );
+        let has_number = key.as_str().split(['/', ':']).any(|part| part.parse::<u64>().is_ok());
+        if command_has_subject && has_number { Self::Numbered } else { Self::Named }
+    }
+}
+
+/// Directs the command of a notification to the group that sends it.
+fn direct_to_group(
+    notification: Notification,
+    target: CommandTarget,
+    view: &View,
+    sender: &str,
+) -> Notification {
+    let command = notification.command.map(|command| with_group(command, target, view, sender));
     Notification { command, ..notification }
 }
 
 /// Adds `--in` to a command that needs it. A region group's `sender` is `CLUSTER/REGION`.
-pub(super) fn with_group(command: String, view: &View, sender: &str) -> String {
-    // A region may have a run or incident of the same number.
-    let has_id = command.split([' ', '/']).any(|word| word.parse::<u64>().is_ok());
+pub(super) fn with_group(
+    command: String,
+    target: CommandTarget,
+    view: &View,
+    sender: &str,
+) -> String {
     let group = match sender.rsplit_once('/') {
         Some((_, region)) if view.answers.group.is_regional() => region,
-        _ if has_id && !view.region_groups.is_empty() => {
+        _ if target == CommandTarget::Numbered && !view.region_groups.is_empty() => {
             holdfast_state::regions::registry::GLOBAL_NAME
         }
         _ => return command,
