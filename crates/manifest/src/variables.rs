@@ -74,7 +74,8 @@ pub fn keys_in(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Whether an error says that a variable cannot be filled.
+/// Returns `true` for an error about a variable, which starts with the variable's own syntax.
+/// Serde passes errors on only as text.
 pub(super) fn is_unfilled(message: &str) -> bool {
     message.starts_with(OPEN)
 }
@@ -82,11 +83,10 @@ pub(super) fn is_unfilled(message: &str) -> bool {
 /// What to do about a variable that cannot be filled, as `message` says.
 pub(super) fn next_step(message: &str) -> String {
     let key = keys_in(message).next().unwrap_or("KEY");
-    let or = match message.ends_with(NOT_EXPANDED_MESSAGE) {
-        true => "--variables if it has a default".to_owned(),
-        false => format!("write ${{{key}:-DEFAULT}}"),
-    };
-    format!("add --set {key}=VALUE, or {or}; $${{ then stands for the text ${{")
+    format!(
+        "add --set {key}=VALUE, or write ${{{key}:-DEFAULT}} and use --variables; $${{ then stands \
+         for the text ${{"
+    )
 }
 
 impl Variables {

@@ -80,7 +80,12 @@ mod tests {
                 told.ends_with("${ENV} is not expanded without --set or --variables"),
                 "{text}{told}"
             );
-            assert!(next.starts_with("add --set ENV=VALUE, or --variables if it has"), "{next}");
+            assert!(
+                next.starts_with(
+                    "add --set ENV=VALUE, or write ${ENV:-DEFAULT} and use --variables"
+                ),
+                "{next}"
+            );
         }
     }
 
