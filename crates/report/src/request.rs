@@ -121,7 +121,10 @@ impl Periods {
         let whole = span(&period);
         let until = request.until.map_or(whole.until, |until| until.min(whole.until));
         if until <= whole.from {
-            return Err(wrong(&format_args!("{period} begins at {}, after {until}", whole.from)));
+            let start = whole.from;
+            return Err(wrong(&format_args!(
+                "the report would end at {until}, but period {period} does not start until {start}"
+            )));
         }
         let periods = Self {
             present: Span { until, ..whole },

@@ -122,7 +122,7 @@ async fn a_ds_of_the_parent_with_another_digest_is_told_for_the_key_and_for_the_
     let right = ds_of(&key);
     let strange = pb::Ds { digest_type: 3, ..right.clone() };
     let none = "match no key of example.test";
-    let unchecked = "not checked: digest type 3";
+    let unchecked = "cannot be verified: digest type 3";
     for (parent_ds, expected, (faults, first), beside) in [
         (
             vec![pb::Ds { digest: vec![0xaa; 32], ..right.clone() }],

@@ -325,7 +325,7 @@ fn problem(now: &Situation, pool: &Pool) -> Option<String> {
             pool.endpoints.iter().filter_map(|one| now.problem(one, &cleared)).collect();
         let state = if blocking_drain(now, pool).is_some() { "drained" } else { "not healthy" };
         return Some(match problems.is_empty() {
-            true => format!("{own} has too few endpoints"),
+            true => format!("{own} has fewer endpoints than its min_up of {}", pool.min_up),
             false => format!("{own} is {state} ({})", humanize::first(&problems, MAX_NAMED)),
         });
     }

@@ -302,7 +302,7 @@ impl<'a> Planner<'a> {
         }
         failures.truncate(MAX_NAMED);
         let why = match failures.is_empty() {
-            true => format!("pool {name} has too few endpoints"),
+            true => format!("pool {name} has fewer endpoints than its min_up of {min_up}"),
             false => format!("pool {name} is not healthy ({})", failures.join(", ")),
         };
         let mut next_step = self.request.explain();

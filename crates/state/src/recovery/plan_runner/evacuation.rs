@@ -140,7 +140,7 @@ impl State {
         let is_own = self.data.runs.get(&RunId(placed.run));
         let is_own = is_own.is_none_or(|run| run.spec.region.as_ref() == Some(region));
         if is_own && placed.layout.drained.is_subset(&pools) {
-            self.unplace(work, id, true, &format!("region {region} has returned"));
+            self.unplace(work, id, true, &format!("the evacuation of {region} is over"));
         }
     }
 
@@ -248,8 +248,9 @@ impl State {
             let Some(list) = list_of(&run.left_out.iter().filter_map(refusal).collect()) else {
                 return state;
             };
-            run.note =
-                format!("region {region} has returned, but these need `holdfast failback`: {list}");
+            run.note = format!(
+                "region {region} is back in use, but these services need `holdfast failback`: {list}"
+            );
             return RunState::Failed;
         }
         // Services that have nowhere to go fail the run only if there are no others.
@@ -260,8 +261,9 @@ impl State {
             .filter_map(|it| Some((it.spec.id.clone(), it.why_still_in(&region)?)))
             .collect();
         let Some(list) = list_of(&remaining) else { return state };
-        run.note =
-            format!("region {region} is evacuated, but these stay until they can move: {list}");
+        run.note = format!(
+            "region {region} is evacuated, but these services stay until they can move: {list}"
+        );
         run.left_out.extend(remaining.into_keys().filter(|id| run.targets.contains_key(id)));
         RunState::Failed
     }

@@ -36,7 +36,7 @@ pub const SHA256: u8 = 2;
 /// Number of bytes before the digest of a DS record.
 const HEADER: usize = 4;
 /// Advice for a record that names no key.
-const MEND: &str = "have the parent publish what `holdfast zone dnssec ds` prints";
+const PUBLISH_DS_ADVICE: &str = "have the parent publish what `holdfast zone dnssec ds` prints";
 
 /// A DS record, which names a key of a zone at its parent.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -169,12 +169,14 @@ pub fn faults_of(records: &[Ds], apex: &DnsName, keys: &[ZoneKey]) -> Vec<DsFaul
         Fit::Names => {}
         Fit::Uncompared => {
             let unchecked = uncompared(records, apex, keys);
-            faults.extend(unchecked.map(|text| DsFault::Unchecked(format!("{text}; {MEND}"))));
+            faults.extend(
+                unchecked.map(|text| DsFault::Unchecked(format!("{text}; {PUBLISH_DS_ADVICE}"))),
+            );
         }
         Fit::Apart | Fit::Mistaken => {
             let text = format!(
                 "has DS records that match no key of {apex}: validating resolvers refuse the \
-                 zone; {MEND}"
+                 zone; {PUBLISH_DS_ADVICE}"
             );
             faults.insert(DsFault::NamesNoKey(text));
         }
@@ -203,7 +205,7 @@ fn uncompared<'a>(
     let fits = move |ds: &&Ds| keys.iter().any(|key| ds.fit(apex, key) == Fit::Uncompared);
     records.iter().filter(fits).map(|ds| {
         let number = ds.digest_type;
-        format!("has the DS record {ds}, not checked: digest type {number} is unknown here (1, 2 and 4 are known)")
+        format!("has the DS record {ds}, which cannot be verified: digest type {number} is not supported (only 1, 2 and 4 are)")
     })
 }
 
@@ -212,12 +214,12 @@ fn mistake_of(ds: &Ds, apex: &DnsName, key: &ZoneKey) -> Option<DsFault> {
     let text = match ds.fit(apex, key) {
         Fit::Apart | Fit::Names | Fit::Uncompared => return None,
         Fit::Mistaken if ds.algorithm != number => format!(
-            "has the DS record {ds}, with the tag of key {tag} but not its algorithm \
-             {number}, so it matches no key; {MEND}"
+            "has the DS record {ds}, which refers to key {tag} but has the wrong algorithm (the \
+             key uses {number}); {PUBLISH_DS_ADVICE}"
         ),
         Fit::Mistaken => format!(
-            "has the DS record {ds}, with the tag of key {tag} but not its digest, so it \
-             matches no key; {MEND}"
+            "has the DS record {ds}, which refers to key {tag} but has the wrong digest; \
+             {PUBLISH_DS_ADVICE}"
         ),
     };
     Some(DsFault::Mistaken(text))
@@ -344,6 +346,6 @@ mod tests {
         assert_eq!(told(&[right()], &[]), (Vec::from(["none"]), 0), "a zone that is not signed");
         assert_eq!(told(&[], &[]), (Vec::new(), 0));
         let text = unchecked_of(&[right(), strange()], &apex, &keys).concat();
-        assert!(text.contains("not checked: digest type 3 is unknown here"), "{text}");
+        assert!(text.contains("cannot be verified: digest type 3 is not supported"), "{text}");
     }
 }
