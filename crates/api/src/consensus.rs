@@ -21,7 +21,7 @@ use holdfast_state::{
     Actor, AnswerChange, Command, Declared, OpinionHistory, Outcome, Rejection, View,
 };
 use holdfast_types::spec::{Service, Zone};
-use holdfast_types::{AgentId, GroupId, ServiceId, Timestamp};
+use holdfast_types::{AgentId, GroupId, RequestId, ServiceId, Timestamp};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 
@@ -109,6 +109,11 @@ pub trait Consensus: Send + Sync + 'static {
     /// A copy of the applied data; `None` if the implementation has no dry-run sessions.
     fn fork(&self) -> Option<holdfast_state::Fork> {
         None
+    }
+
+    /// Returns `true` if this agent has applied an actor's `RecordAcceptance` with this request id.
+    fn has_acceptance(&self, _actor: &Actor, _id: RequestId) -> bool {
+        false
     }
 
     /// Whether an actor may do this, as far as it is known here. Errors: it may not.

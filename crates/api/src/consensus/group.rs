@@ -20,7 +20,7 @@ use holdfast_state::{
     Actor, AnswerChange, Command, Declared, OpinionHistory, Outcome, Rejection, View,
 };
 use holdfast_types::spec::{Service, Zone};
-use holdfast_types::{ServiceId, Timestamp};
+use holdfast_types::{RequestId, ServiceId, Timestamp};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
@@ -149,6 +149,10 @@ impl Consensus for Group {
 
     fn fork(&self) -> Option<holdfast_state::Fork> {
         Some(Self::fork(self))
+    }
+
+    fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+        Self::has_acceptance(self, actor, id)
     }
 
     fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {

@@ -225,6 +225,23 @@ impl Context {
         self.read(within).await
     }
 
+    /// Checks a permission. In an open session, the earlier changes of that session count.
+    pub(super) async fn may_in_session(
+        &self,
+        session: Option<SessionRef>,
+        actor: &Actor,
+        command: &Command,
+    ) -> Result<(), Rejection> {
+        if let Some(session) = session {
+            let sessions = self.dry_runs.lock().await;
+            let open = sessions.open.iter().find(|it| it.id == session.id && it.actor == *actor);
+            if let Some(open) = open {
+                return open.state.may(actor, command).map(drop);
+            }
+        }
+        self.deps.agreement.may(actor, command)
+    }
+
     /// Frees the copy that validated a request, which is now being written. Never waits.
     pub(crate) fn end_dry_run(&self, actor: &Actor, id: RequestId) {
         let Ok(mut sessions) = self.dry_runs.try_lock() else { return };

@@ -2,8 +2,9 @@
 //!
 //! The agent that serves the request calls them, outside the state machine. A hook that does not
 //! respond refuses the change. Unchanged declarations pass, so that requests can be repeated.
-
-pub(crate) mod acceptances;
+//!
+//! What a hook accepts while a batch is validated is recorded in the group's log. No agent calls the
+//! hook again for that request, so it cannot stop the batch half written.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -15,9 +16,10 @@ use holdfast_seal::change_secrets;
 use holdfast_state::recovery::hook_call::{CallResult, CallStatus};
 use holdfast_state::resources::revision::Note;
 use holdfast_state::{Actor, Command, Rejection, View};
-use holdfast_types::ResourceName;
 use holdfast_types::hash::Hash;
 use holdfast_types::spec::{Service, Zone};
+use holdfast_types::{RequestId, ResourceName};
+use holdfast_wire::command::Proposal;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
@@ -149,9 +151,9 @@ impl Validation<'_> {
         }
         let (method, command) = proposed.command();
         let command = with_note(command, self.note, view.answers.logic_version);
-        if let Err(denial @ Rejection::Denied { .. }) = context.deps.agreement.may(actor, &command)
-        {
-            // A session stores nothing, and checks permissions after the batch's earlier documents.
+        let allowed = context.may_in_session(self.session, actor, &command).await;
+        if let Err(denial @ Rejection::Denied { .. }) = allowed {
+            // A session reports the denial itself.
             return match self.session {
                 Some(_) => Ok(()),
                 None => Err(context.attester.refusal(actor, method, denial)),
@@ -159,40 +161,62 @@ impl Validation<'_> {
         }
         let manifest = at_length(|| holdfast_manifest::to_json(&proposed.without_secrets()));
         let manifest = manifest.map_err(|error| Refusal::field("spec", error.to_string()))?;
-        // The other half of the request's time is for the proposal.
-        let deadline = Instant::now() + MAX_WAIT.min(self.within / 2);
-        for (name, hook) in hooks_for_kind(&view, proposed.kind()) {
-            self.call(name, hook, &manifest, deadline).await?;
+        let accepted = self.call_hooks(&hooks_for_kind(&view, proposed.kind()), &manifest).await?;
+        if self.session.is_some_and(|session| session.precedes_write) {
+            for id in accepted {
+                self.record_acceptance(id).await?;
+            }
         }
         Ok(())
     }
 
-    /// Calls a hook, unless it accepted the same request when its batch was validated.
-    async fn call(
+    /// Calls the hooks that have not accepted this request yet, and returns the ids of those calls.
+    async fn call_hooks(
         &self,
-        name: &ResourceName,
-        hook: &Hook,
+        hooks: &[(&ResourceName, &Hook)],
         manifest: &Value,
-        deadline: Instant,
-    ) -> Result<(), Refusal> {
-        let change = json!({
-            "hook": name.as_str(),
-            "action": "validate",
-            "actor": self.actor.name,
-            "parameters": hook.parameters,
-            "manifest": manifest,
-        });
-        let call = Hash::of(format!("{change} {} {}", hook.url, self.request_id).as_bytes());
-        if self.session.is_none() && self.context.acceptances.lock().contains(&call) {
-            return Ok(());
+    ) -> Result<Vec<RequestId>, Refusal> {
+        let deps = &self.context.deps;
+        // The other half of the request's time is for the proposal.
+        let deadline = Instant::now() + MAX_WAIT.min(self.within / 2);
+        let mut accepted = Vec::new();
+        for &(name, hook) in hooks {
+            let change = json!({
+                "hook": name.as_str(),
+                "action": "validate",
+                "actor": self.actor.name,
+                "parameters": hook.parameters,
+                "manifest": manifest,
+            });
+            let id = self.call_id(hook, &change);
+            if deps.agreement.has_acceptance(self.actor, id) {
+                continue;
+            }
+            let response = deps.validator.validate(name, hook, change);
+            let result = timeout_at(deadline.min(Instant::now() + hook.timeout()), response).await;
+            let timed_out = |_| CallResult::new(CallStatus::TimedOut, "it did not respond in time");
+            require_success(name, &result.unwrap_or_else(timed_out))?;
+            accepted.push(id);
         }
-        let response = self.context.deps.validator.validate(name, hook, change);
-        let result = timeout_at(deadline.min(Instant::now() + hook.timeout()), response).await;
-        let timed_out = |_| CallResult::new(CallStatus::TimedOut, "it did not respond in time");
-        require_success(name, &result.unwrap_or_else(timed_out))?;
-        if self.session.is_some_and(|session| session.precedes_write) {
-            self.context.acceptances.lock().insert(call);
-        }
+        Ok(accepted)
+    }
+
+    /// Derives an id that is the same at every agent.
+    fn call_id(&self, hook: &Hook, change: &Value) -> RequestId {
+        let hash = Hash::of(format!("{change} {} {}", hook.url, self.request_id).as_bytes());
+        RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place])))
+    }
+
+    async fn record_acceptance(&self, id: RequestId) -> Result<(), Refusal> {
+        let proposal = Proposal {
+            request_id: Some(id),
+            digest: None,
+            actor: self.actor.clone(),
+            command: Command::RecordAcceptance,
+        };
+        let outcome = self.context.deps.agreement.propose(proposal, self.within / 2).await;
+        let outcome = outcome.map_err(|error| self.context.unavailable(error))?;
+        outcome.result?;
         Ok(())
     }
 }

@@ -35,7 +35,6 @@ use crate::node::{
 use crate::regions::rbac_sync::RbacSync;
 use crate::resources::dry_run::Sessions;
 use crate::resources::manifests::BATCHES;
-use crate::resources::validating_hooks::acceptances::AcceptedHookCalls;
 use crate::server::caller::Call;
 use crate::server::fair_semaphore::FairSemaphore;
 use crate::server::local::LocalApi;
@@ -117,7 +116,6 @@ pub(crate) struct Context {
     /// Turns of `ApplyManifests`.
     pub(crate) batches: Arc<FairSemaphore>,
     pub(crate) dry_runs: Arc<tokio::sync::Mutex<Sessions>>,
-    pub(crate) acceptances: Arc<parking_lot::Mutex<AcceptedHookCalls>>,
     /// The way to the other groups.
     pub(crate) local: LocalApi,
 }
@@ -160,7 +158,6 @@ impl Context {
             changes: Arc::default(),
             batches: Arc::new(FairSemaphore::new(BATCHES)),
             dry_runs: Arc::default(),
-            acceptances: Arc::default(),
         }
     }
 

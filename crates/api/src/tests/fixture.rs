@@ -32,7 +32,7 @@ use holdfast_testkit::TestClock;
 use holdfast_types::spec::{Service, SpecError, Zone};
 use holdfast_types::time::millis;
 use holdfast_types::zone::signing::Ds;
-use holdfast_types::{AgentId, GroupId, ServiceId, Timestamp};
+use holdfast_types::{AgentId, GroupId, RequestId, ServiceId, Timestamp};
 use holdfast_wire::command::Proposal;
 use holdfast_wire::entry;
 use holdfast_wire::lookup::Lookup;
@@ -304,6 +304,10 @@ impl Consensus for Replica {
 
     fn fork(&self) -> Option<holdfast_state::Fork> {
         Some(self.state.lock().expect("not poisoned").fork())
+    }
+
+    fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+        self.state.lock().expect("not poisoned").has_acceptance(actor, id)
     }
 
     fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {

@@ -17,6 +17,8 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tonic::transport::Channel;
 
+use super::access::person;
+use super::bearer::Secured;
 use super::fixture::{Node, apply, deps, id};
 use super::manifests::{batch, document, in_session, receiver, start, submit};
 use crate::consensus::Consensus as _;
@@ -123,6 +125,60 @@ async fn a_hook_is_not_called_again_while_a_batch_is_written() {
     assert_eq!(submit(&channel, request).await.errors, []);
     assert_eq!(node.replica.view().borrow().services.len(), 2);
     assert_eq!(server.received.lock().len(), 3);
+}
+
+#[tokio::test]
+async fn another_agent_finishes_a_batch_without_calling_the_hook() {
+    let (first, channel, _) = with_hook("policy").await;
+    let request = |name: &str| apply(sample::service(&SERVICE.replace("shop", name)).to_proto());
+    let requests = [request("blog"), request("wiki")];
+    let mut client = RegistryServiceClient::new(channel);
+    let session = format!("{}{WRITE_SUFFIX}", id());
+    for request in &requests {
+        client.apply_service(in_session(&session, request)).await.expect("the hook accepts it");
+    }
+    client.apply_service(requests[0].clone()).await.expect("it was validated");
+
+    let server = Arc::new(PolicyServer::default());
+    let deps = Deps { validator: Arc::<PolicyServer>::clone(&server), ..deps(&first.replica) };
+    let second = Node::with(Arc::clone(&first.replica), ApiConfig::default(), deps).await;
+    let mut client = RegistryServiceClient::new(second.channel().await);
+    let session = format!("{}{WRITE_SUFFIX}", id());
+    for request in &requests {
+        client.apply_service(in_session(&session, request)).await.expect("it is still valid");
+    }
+    for request in requests {
+        client.apply_service(request).await.expect("it was validated");
+    }
+    assert_eq!(second.replica.view().borrow().services.len(), 3);
+    assert!(server.received.lock().is_empty());
+}
+
+#[tokio::test]
+async fn a_dry_run_records_no_acceptance() {
+    let (_node, channel, server) = with_hook("policy").await;
+    let blog = apply(sample::service(&SERVICE.replace("shop", "blog")).to_proto());
+    let mut client = RegistryServiceClient::new(channel);
+    client.apply_service(in_session(&id(), &blog)).await.expect("the hook accepts it");
+    client.apply_service(blog).await.expect("the hook accepts it");
+    assert_eq!(server.received.lock().len(), 2);
+}
+
+#[tokio::test]
+async fn a_hook_refuses_a_batch_that_grants_its_own_permission_before_any_write() {
+    let agent = Secured::start().await;
+    let root = person(&agent.node, &agent.authority, "root").await;
+    let role = document("Role", "granter", "allow: [read, administer]");
+    assert_eq!(submit(&root, batch(&[&role, &hook("policy")])).await.errors, []);
+    agent.bind("ann", "granter", "user:ann").await;
+    let ann = person(&agent.node, &agent.authority, "ann").await;
+    let cart = receiver("webhook").replace("name: files", "name: cart");
+    assert_eq!(submit(&ann, batch(&[&cart])).await.errors[0].reason, "PERMISSION_DENIED");
+
+    let binding = document("Binding", "promotion", "role: admin, subjects: ['user:ann']");
+    let response = submit(&ann, batch(&[&binding, &cart])).await;
+    assert_eq!(response.errors[0].reason, "HOOK_REFUSED", "{response:?}");
+    assert!(!response.changed);
 }
 
 #[tokio::test]

@@ -317,6 +317,11 @@ impl Group {
         self.0.machine.check_zone(zone, if_revision)
     }
 
+    /// Returns `true` if this agent has applied an actor's `RecordAcceptance` with this request id.
+    pub fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+        self.0.machine.has_acceptance(actor, id)
+    }
+
     /// Checks whether an actor may propose a command, with the state of this agent.
     pub fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
         self.0.machine.may(actor, command)

@@ -140,6 +140,7 @@ pub(super) fn is_leaders_own(actor: &Actor, command: &Command) -> bool {
                 command,
                 Command::CheckRight(_)
                     | Command::Attest(_)
+                    | Command::RecordAcceptance
                     | Command::ChangeOutbox {
                         change: OutboxChange::Retry | OutboxChange::Write(_),
                         ..

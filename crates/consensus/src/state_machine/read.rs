@@ -55,6 +55,10 @@ impl StateMachine {
         self.lock().state.check_zone(zone, if_revision)
     }
 
+    pub(crate) fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+        self.lock().state.has_acceptance(actor, id)
+    }
+
     /// Errors: the actor may not do this, as far as the log is applied.
     pub(crate) fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
         self.lock().state.may(actor, command).map(drop)

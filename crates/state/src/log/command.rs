@@ -587,6 +587,8 @@ pub enum Command {
     },
     /// Records which answers a DNS provider has accepted.
     RecordDelivery(Box<holdfast_failover::delivery::ProviderReport>),
+    /// Records that a validating hook accepted a change. The entry's request id identifies the call.
+    RecordAcceptance,
 }
 
 impl Command {

@@ -110,6 +110,7 @@ impl Command {
             | Self::ReportRetention(_)
             | Self::CheckRight(_)
             | Self::Attest(_)
+            | Self::RecordAcceptance
             | Self::ChangeOutbox { .. }
             | Self::ChangeCall { .. }
             | Self::ChangeGuardCall { .. }

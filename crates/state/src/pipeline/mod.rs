@@ -379,7 +379,7 @@ impl State {
             }
             Command::ReleaseResource { resource } => self.release_resource(work, resource),
             Command::SetSwitches { on, off, reason } => self.set_switches(work, on, off, reason),
-            Command::CheckRight(_) => Ok(Reply::Done),
+            Command::CheckRight(_) | Command::RecordAcceptance => Ok(Reply::Done),
             Command::Attest(attestation) => Ok(Self::attest(work, attestation)),
             Command::ApplyResource { resource, if_revision } => {
                 self.apply_resource(work, resource, *if_revision)

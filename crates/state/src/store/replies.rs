@@ -4,7 +4,7 @@
 //! Its agent repeats it under the same request id for seconds. Its client can repeat the signed
 //! message while agents accept the signature: twice the longest fudge (10 min), plus the difference
 //! of their clocks. So updates are forgotten after an hour. Reports of events and of guards are as
-//! frequent, and are kept with them.
+//! frequent, and are kept with them, as are the acceptances of validating hooks.
 //!
 //! Invariant: updates and other requests have limits of their own, so frequent updates do not
 //! shorten the time for people's requests. A result is in exactly one of the two orders while it is
@@ -21,7 +21,7 @@ use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::State;
-use crate::log::command::{Command, Entry, Outcome, Rejection, Reply};
+use crate::log::command::{Actor, Command, Entry, Outcome, Rejection, Reply};
 
 type Order = VecDeque<(Timestamp, RequestId)>;
 type Replies = SharedMap<RequestId, StoredReply>;
@@ -52,9 +52,14 @@ const CONTENT: u64 = u32::MAX as u64;
 /// The lower half is 0 if the content is unknown: an agent that has not yet applied the entry that
 /// raised the cluster version sends no digest.
 fn identity(entry: &Entry) -> u64 {
-    let sender = (entry.actor.kind, &entry.actor.name, entry.command.label());
     let content = entry.digest.map_or(0, |digest| digest & CONTENT | 1);
-    stored::hash(&sender, BOUND_REQUEST_IDS).prefix() & !CONTENT | content
+    sender_identity(&entry.actor, &entry.command) | content
+}
+
+/// Returns the upper half of an [`identity`].
+fn sender_identity(actor: &Actor, command: &Command) -> u64 {
+    let sender = (actor.kind, &actor.name, command.label());
+    stored::hash(&sender, BOUND_REQUEST_IDS).prefix() & !CONTENT
 }
 
 fn is_same_request(first: u64, second: u64) -> bool {
@@ -63,6 +68,16 @@ fn is_same_request(first: u64, second: u64) -> bool {
 }
 
 impl State {
+    /// Returns `true` if the group remembers an actor's `RecordAcceptance` with this request id.
+    pub fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+        // Clients choose the ids of other commands, so the id alone proves nothing.
+        let expected = Some(sender_identity(actor, &Command::RecordAcceptance));
+        self.data
+            .replies
+            .get(&id)
+            .is_some_and(|known| known.request == expected && known.result.is_ok())
+    }
+
     /// Returns the result for an entry whose request id is known: the first result if the entry
     /// repeats that request, and otherwise a refusal.
     pub(crate) fn replay(&self, entry: &Entry) -> Option<Outcome> {
@@ -89,6 +104,7 @@ impl State {
             Command::UpdateZone(_)
             | Command::RecordEvents { .. }
             | Command::RegisterLeased(_)
+            | Command::RecordAcceptance
             | Command::ChangeGuardCall { .. }
             | Command::ReportHeadroom { .. } => data.update_order,
             _ => data.reply_order,
@@ -130,5 +146,37 @@ fn forget(
     {
         order.pop_front();
         replies.remove(&id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_types::id::GroupId;
+
+    use super::*;
+    use crate::log::command::ActorKind;
+
+    #[test]
+    fn an_acceptance_counts_for_its_own_command_and_actor_until_it_expires() {
+        let actor = Actor::system();
+        let entry = |id, at, command| Entry {
+            at,
+            request_id: Some(RequestId(id)),
+            digest: None,
+            actor: actor.clone(),
+            command,
+        };
+        let mut state = State::new(GroupId(1));
+        let raise = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };
+        state.apply(1, &entry(1, Timestamp(1), raise));
+        state.apply(2, &entry(2, Timestamp(2), Command::RecordAcceptance));
+        state.apply(3, &entry(3, Timestamp(3), Command::AdvanceTime));
+        assert!(state.has_acceptance(&actor, RequestId(2)));
+        assert!(!state.has_acceptance(&actor, RequestId(3)));
+        assert!(!state.has_acceptance(&Actor::new(ActorKind::Person, "ann"), RequestId(2)));
+
+        let later = Timestamp(3) + Entry::UPDATE_REPLAY_WINDOW;
+        state.apply(4, &entry(4, later, Command::AdvanceTime));
+        assert!(!state.has_acceptance(&actor, RequestId(2)));
     }
 }

@@ -160,7 +160,7 @@ pub(super) const SHAPES: &[Shape] = shapes! {
         RegisterLeased @18 RenewLease @18 { lease }
         DecideApproval @18 { id decision comment } ReleaseResource @18 { resource }
         SetSwitches @19 { on off reason } DeclareDnsAddresses @19 { agent addresses }
-        ChangeGuardCall @19 { service endpoint id change } RecordDelivery @19 ]
+        ChangeGuardCall @19 { service endpoint id change } RecordDelivery @19 RecordAcceptance @19 ]
     CommandCheck { command port fail_on_warning }
     Condition [ Name { exists } Set { kind exists } Holds ]
     ConsoleSession { started_at expires_at }

@@ -243,6 +243,7 @@ impl Ask {
             | C::KeepWatch
             | C::Inherit(_)
             | C::Attest(_)
+            | C::RecordAcceptance
             | C::ChangeCall { .. }
             | C::ReportConditions { .. }
             | C::RecordAddresses { .. }

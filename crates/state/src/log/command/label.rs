@@ -75,6 +75,7 @@ impl Command {
             Self::RecordEvents { .. } => "record_events",
             Self::ReplaySpool(_) => "replay_spool",
             Self::KeepWatch => "keep_watch",
+            Self::RecordAcceptance => "record_acceptance",
             Self::StartRun(_) => "start_run",
             Self::ChangeRun { .. } => "change_run",
             Self::ReportBackup { .. } => "report_backup",

@@ -417,6 +417,7 @@ pub(in crate::tests) fn group_command() -> impl Strategy<Value = Command> {
         prop_oneof![
             Just(Command::AdvanceTime),
             Just(Command::KeepWatch),
+            Just(Command::RecordAcceptance),
             any::<(u64, bool, bool, bool)>().prop_map(|(agent, voter, prober, dns)| {
                 let roles = holdfast_state::cluster::agent_roles::AgentRoles { voter, prober, dns };
                 Command::DeclareRoles { agent: AgentId(agent), roles }
