@@ -14,6 +14,7 @@ pub(crate) mod approvals;
 mod binding_expiry;
 pub(crate) mod check_secrets;
 pub(crate) mod credentials;
+mod decision;
 pub(crate) mod elevations;
 pub(crate) mod emergency;
 mod identity;
@@ -49,6 +50,7 @@ use tonic::codegen::http::{Request, Response};
 use tonic::codegen::{BoxFuture, Service};
 use tower::Layer;
 
+use self::decision::Decision;
 use self::emergency::EmergencyReceipt;
 use crate::consensus::Consensus;
 use crate::failover::offline_backend::OfflineDesk;
@@ -306,6 +308,12 @@ struct Access {
     recorded: Mutex<BTreeMap<(String, Verb), Instant>>,
 }
 
+impl std::fmt::Debug for AccessLayer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("AccessLayer").finish_non_exhaustive()
+    }
+}
+
 impl AccessLayer {
     pub(crate) fn new(
         agreement: Arc<dyn Consensus>,
@@ -475,38 +483,32 @@ where
         need: Need,
         mut request: Request<Body>,
     ) -> LayerFuture<S::Future, S::Error> {
-        if let Some(caller) = request.extensions().get::<Caller>()
-            && let Err(refusal) = self.access.check_identity(caller, need, request.uri().path())
-        {
-            return Either::Right(Box::pin(async { Ok(Status::from(refusal).into_http()) }));
-        }
-        let Some(ask) = need.ask() else { return Either::Left(self.inner.call(request)) };
+        let uri = request.uri().clone();
         let Some(caller) = request.extensions_mut().get_mut::<Caller>() else {
             return Either::Left(self.inner.call(request));
         };
-        let (actor, access) = (caller.actor.clone(), Arc::clone(&self.access));
-        let rights = access.rights_of(&actor);
-        let scope = rights.read_scope(&actor);
-        caller.scope.clone_from(&scope);
-        let reads_all = need == Need::May(Verb::Read) || need == Need::Filtered && scope.is_none();
-        let ask = if reads_all { rights.to_read_all(&actor) } else { ask };
-        if let Err(mut refusal) = access.check(&rights, &actor, need, &ask) {
-            if rights.check_bound(&actor).is_err() {
-                refusal = refusal.map_message(|problem| caller.with_groups_note(problem));
+        let access = Arc::clone(&self.access);
+        match access.decide(caller, need, uri.path()) {
+            Decision::Allowed => Either::Left(self.inner.call(request)),
+            Decision::AllowedToRead(ask) => {
+                let reader =
+                    Reader { actor: caller.actor.clone(), ask, scope: caller.scope.clone() };
+                let response = self.inner.call(request);
+                Either::Right(Box::pin(async move {
+                    let response = response.await?;
+                    Ok(response.map(|body| access.watch(body, reader)))
+                }))
             }
-            return Either::Right(Box::pin(async move {
-                access.record_denial(actor, ask, need, request).await;
-                Ok(Status::from(refusal).into_http())
-            }));
+            Decision::InvalidIdentity(refusal) => {
+                Either::Right(Box::pin(async { Ok(Status::from(refusal).into_http()) }))
+            }
+            Decision::Denied(ask, refusal) => {
+                let actor = caller.actor.clone();
+                Either::Right(Box::pin(async move {
+                    access.record_denial(actor, ask, need, request).await;
+                    Ok(Status::from(refusal).into_http())
+                }))
+            }
         }
-        let response = self.inner.call(request);
-        if !matches!(ask.verb, Verb::Read | Verb::Audit) {
-            return Either::Left(response);
-        }
-        Either::Right(Box::pin(async move {
-            let response = response.await?;
-            let reader = Reader { actor, ask, scope };
-            Ok(response.map(|body| access.watch(body, reader)))
-        }))
     }
 }

@@ -153,7 +153,9 @@ pub async fn serve(
     let context = Context::new(deps, Arc::clone(&feed), closing.clone());
     let rate = Rate { per_second: config.requests_per_second, burst: config.burst };
     let limiter = Arc::new(Limiter::new(rate));
+    let access = AccessLayer::new(Arc::clone(&agreement), Arc::clone(&context.deps.offline), None);
     let context = Context {
+        access: Some(access.clone()),
         limiter: Some(Arc::clone(&limiter)),
         tls: config.tls.clone(),
         local: config.guests.local_api(),
@@ -179,7 +181,7 @@ pub async fn serve(
         .layer(TokenExpiryLayer(auth.clone()))
         .layer(empty_agent::EmptyAgentLayer(Arc::clone(&agreement)))
         .layer(RoutingLayer::new(&context, config.guests.clone()))
-        .layer(AccessLayer::new(Arc::clone(&agreement), Arc::clone(&context.deps.offline), None))
+        .layer(access)
         .layer(StalenessLayer(Arc::clone(&agreement)))
         .layer(ExplainLayer)
         .layer(IntakeLayer::default())

@@ -35,8 +35,8 @@ const RATE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The `ApplyService` handler of the agent that runs a batch, which saves the cost of gRPC.
 pub trait LocalRegistry: std::fmt::Debug {
-    /// Admits one call. Returns `false` if it must be sent as a request.
-    fn admit(&self, validate_only: bool) -> bool;
+    /// Admits one call, and attaches its caller. Returns `false` if it must be sent as a request.
+    fn admit(&self, request: &mut Request<pb::ApplyServiceRequest>) -> bool;
 
     /// Handles a call that was just admitted.
     fn apply_service(
@@ -386,7 +386,7 @@ async fn service(
     let request_id = client.request_id_of_part(part);
     let what = format!("apply service {}", service.id);
     let answer = client.settle(what, async |channel| {
-        let request = client.request(pb::ApplyServiceRequest {
+        let mut request = client.request(pb::ApplyServiceRequest {
             request_id: request_id.clone(),
             service: Some(service.to_proto()),
             if_revision,
@@ -394,7 +394,7 @@ async fn service(
         });
         let fits = request.get_ref().encoded_len() <= MAX_MESSAGE;
         match local {
-            Some(local) if fits && local.admit(validate_only) => local.apply_service(request).await,
+            Some(local) if fits && local.admit(&mut request) => local.apply_service(request).await,
             _ => registry(channel).apply_service(request).await,
         }
     });

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue};
 use tonic::{Code, Response, Status};
 
+use crate::access::AccessLayer;
 use crate::access::approvals::with_note;
 use crate::audit::attester::Attester;
 use crate::audit::reader_pool::Readers;
@@ -107,6 +108,8 @@ pub(crate) struct Context {
     pub(crate) compilations: Arc<FairSemaphore>,
     /// Rate of each caller's requests; `None` in a region group.
     pub(crate) limiter: Option<Arc<Limiter>>,
+    /// Authorizes direct calls of a handler; `None` in a region group.
+    pub(crate) access: Option<AccessLayer>,
     /// Rate of changes in each namespace.
     pub(crate) changes: Arc<Buckets>,
     /// What the API shows and trusts; `None` in clear text.
@@ -149,6 +152,7 @@ impl Context {
             readers,
             attester,
             limiter: None,
+            access: None,
             tls: None,
             heir: None,
             local: LocalApi::default(),
