@@ -77,71 +77,55 @@ pub(crate) struct Registry(pub(crate) Context);
 impl Registry {
     async fn apply(
         &self,
-        call: Call<pb::ApplyServiceRequest>,
-    ) -> Result<pb::ApplyServiceResponse, Status> {
-        let service = self.prepare(&call).await;
-        let warnings = service.as_ref().map(lints::unsafe_omissions).unwrap_or_default();
-        let arithmetic = |service: &Service| recovery_time::arithmetic(&self.0, service);
-        let recovery_shortfall = service.as_ref().map(arithmetic).unwrap_or_default();
-        let secrets_in_clear = service.as_ref().map(check_secrets::in_clear).unwrap_or_default();
-        let if_revision = call.body.if_revision;
-        let warn = |service| provider_warnings::for_service(&self.0.latest(), service);
-        let mut provider_warnings = service.as_ref().map(warn).unwrap_or_default();
-        if let Ok(service) = &service {
-            provider_warnings.extend(share_warnings::for_service(&self.0, service));
-        }
-        let lacks_provider = service.as_ref().is_ok_and(|it| lacks_provider(&self.0.latest(), it));
-        if call.body.validate_only {
-            let service = service?;
-            let view = self.0.dry_run_view(call.session, call.within).await?;
-            let index = view.answers.index;
-            let command = Command::ApplyService { service: service.clone(), if_revision };
-            let written = pb::ApplyServiceRequest { validate_only: false, ..call.body.clone() };
+        mut call: Call<pb::ApplyServiceRequest>,
+    ) -> Result<pb::ApplyServiceResponse, Refusal> {
+        // A dry run has the hash of the request that would make the change.
+        let validate_only = std::mem::take(&mut call.body.validate_only);
+        let message = message_hash(&call.body);
+        let service = declared(call.body.service.take())?;
+        let service = self.prepare(&call, service).await?;
+        let before = match validate_only {
+            true => self.0.dry_run_view(call.session, call.within).await?,
+            false => self.0.latest(),
+        };
+        let mut response = self.response_with_warnings(&before, &service);
+        // A waiting request must not keep an old view alive.
+        drop(before);
+        let rule = service.quorum.clone();
+        let named = service.host_names().next().map(|_| Box::new(service.clone()));
+        let id = &call.body.request_id;
+        let command = Command::ApplyService { service, if_revision: call.body.if_revision };
+        if validate_only {
             let Declared { revision, changed } =
-                self.0.dry_run(&call, &written.request_id, message_hash(&written), command).await?;
-            let ttl_floor_ms = millis(view.settings.ttl_floor);
-            let endpoints_gone = removed_endpoints(&service, &view);
-            return Ok(pb::ApplyServiceResponse {
-                index,
-                revision,
-                changed,
-                ttl_floor_ms,
-                endpoints_gone,
-                blind_after: blind_after(&view, &service.quorum),
-                secrets_in_clear,
-                recovery_shortfall,
-                provider_warnings,
-                lacks_provider,
-                warnings,
-                loops_through: loops_through(&view, &service),
-            });
+                self.0.dry_run(&call, id, message, command).await?;
+            response.revision = revision;
+            response.changed = changed;
+        } else {
+            let written = self.0.try_hashed(&call, id, message, Ok(command)).await?;
+            response.index = written.index;
+            (response.revision, response.changed) = written.stored();
         }
-        let rule = service.as_ref().map(|service| service.quorum.clone()).unwrap_or_default();
-        let endpoints_gone = service
-            .as_ref()
-            .map(|service| removed_endpoints(service, &self.0.latest()))
-            .unwrap_or_default();
-        let named = service.as_ref().ok().filter(|it| it.host_names().next().is_some()).cloned();
-        let command = service.map(|service| Command::ApplyService { service, if_revision });
-        let changed = self.0.change(&call, &call.body.request_id, command).await?;
         let view = self.0.latest();
-        let (ttl_floor_ms, blind_after) =
-            (millis(view.settings.ttl_floor), blind_after(&view, &rule));
-        let ((revision, changed), index) = (changed.stored(), changed.index);
-        Ok(pb::ApplyServiceResponse {
-            index,
-            revision,
-            changed,
-            ttl_floor_ms,
-            endpoints_gone,
-            blind_after,
-            secrets_in_clear,
-            recovery_shortfall,
+        response.ttl_floor_ms = millis(view.settings.ttl_floor);
+        response.blind_after = blind_after(&view, &rule);
+        response.loops_through = named.map(|it| loops_through(&view, &it)).unwrap_or_default();
+        Ok(response)
+    }
+
+    /// Returns the part of a response that follows from the view before the service is stored.
+    fn response_with_warnings(&self, view: &View, service: &Service) -> pb::ApplyServiceResponse {
+        let mut provider_warnings = provider_warnings::for_service(view, service);
+        provider_warnings.extend(share_warnings::for_service(&self.0, service));
+        pb::ApplyServiceResponse {
+            index: view.answers.index,
+            endpoints_gone: removed_endpoints(service, view),
+            secrets_in_clear: check_secrets::in_clear(service),
+            recovery_shortfall: recovery_time::arithmetic(&self.0, service),
             provider_warnings,
-            lacks_provider,
-            warnings,
-            loops_through: named.map(|service| loops_through(&view, &service)).unwrap_or_default(),
-        })
+            lacks_provider: lacks_provider(view, service),
+            warnings: lints::unsafe_omissions(service),
+            ..Default::default()
+        }
     }
 
     /// Returns the relay and its routing metadata, if another group may own the service.
@@ -158,8 +142,11 @@ impl Registry {
     }
 
     /// Validates the service of a request, and seals its secrets.
-    async fn prepare(&self, call: &Call<pb::ApplyServiceRequest>) -> Result<Service, Refusal> {
-        let service = declared(call.body.service.clone())?;
+    async fn prepare(
+        &self,
+        call: &Call<pb::ApplyServiceRequest>,
+        service: Service,
+    ) -> Result<Service, Refusal> {
         self.validate_checks(call, &service).await?;
         check_lease(&self.0, &service)?;
         recovery_time::check(&self.0, &service)?;
@@ -335,7 +322,11 @@ impl RegistryService for Registry {
     ) -> Result<Response<pb::ApplyServiceResponse>, Status> {
         let call = Call::of(request)?;
         let may_drift = call.is_outside_sets() && !call.body.validate_only;
-        let response = self.apply(call).await?;
+        let write_id = (!call.body.validate_only).then(|| call.body.request_id.clone());
+        let response = self.apply(call).await.map_err(|refusal| match &write_id {
+            Some(id) => refusal.with("request_id", id.as_str()),
+            None => refusal,
+        })?;
         let (index, changed) = (response.index, response.changed);
         Ok(self.0.with_drift(index, response, may_drift && changed).await)
     }
