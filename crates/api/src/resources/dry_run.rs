@@ -283,12 +283,7 @@ impl Context {
         let result = match call.session {
             None => check_alone(&*self.deps.agreement, actor, &command),
             Some(session) => {
-                let needed = command.needed_version();
-                if needed > in_force {
-                    let message = ProposeError::Gated { needed, in_force }.to_string();
-                    return Err(self
-                        .unavailable(AgreementError { kind: AgreementErrorKind::Gated, message }));
-                }
+                self.check_version(&command, in_force)?;
                 let at = self.deps.agreement.time();
                 let request_id = request_id(id).ok();
                 let digest = self.request_digest(call, written, &command);
@@ -309,6 +304,20 @@ impl Context {
             return result.map_err(|why| self.attester.refusal(actor, method, why));
         }
         result.map_err(|why| self.attester.refusal(actor, &format!("{method} (dry run)"), why))
+    }
+
+    /// Errors: the command needs a newer logic version.
+    fn check_version(&self, command: &Command, in_force: u32) -> Result<(), Refusal> {
+        // Finding the needed version encodes the whole command.
+        if in_force >= State::LOGIC_VERSION {
+            return Ok(());
+        }
+        let needed = command.needed_version();
+        if needed <= in_force {
+            return Ok(());
+        }
+        let message = ProposeError::Gated { needed, in_force }.to_string();
+        Err(self.unavailable(AgreementError { kind: AgreementErrorKind::Gated, message }))
     }
 
     async fn in_session(
