@@ -36,7 +36,7 @@ pub use self::remote::{MAX_BATCHES, apply_in_agent};
 pub use self::report::{Applied, Report, error_of};
 pub use self::run::{Options, Phase, apply, apply_one, would_change};
 pub use self::send::{LocalRegistry, zone as apply_zone};
-pub use self::target_group::{client_for, region_with};
+pub use self::target_group::{DocumentIndex, client_for, region_with};
 
 /// The revision that must be stored, and whether nothing is to be changed.
 pub type Condition = (Option<u64>, bool);

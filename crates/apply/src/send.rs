@@ -22,7 +22,7 @@ use crate::batch::{self, Sent};
 use crate::lints::{self, Floor, matchers_of};
 use crate::order::rank;
 use crate::validation::{Session, interrupts};
-use crate::{Applied, Condition, client_for, exported, region_with, warnings};
+use crate::{Applied, Condition, DocumentIndex, client_for, exported, region_with, warnings};
 
 /// The most bytes of a message; members take 1 MiB.
 pub(crate) const MAX_MESSAGE: usize = 900 * 1024;
@@ -64,6 +64,7 @@ pub(crate) async fn all(
 ) -> Vec<Sent<Applied>> {
     let mut skipped_windows: Vec<String> = Vec::new();
     let mut sent: Vec<Sent<Applied>> = Vec::with_capacity(documents.len());
+    let index = DocumentIndex::new(documents);
     let accepted = Cell::new(0);
     let refused = Cell::new(0);
     let stops = |failure: &Failure| match pass.session {
@@ -74,7 +75,7 @@ pub(crate) async fn all(
         let send = async |document: &Manifest, part| {
             let (adapted, warning) = exported::without_windows(document, &skipped_windows).unzip();
             let document = adapted.as_ref().unwrap_or(document);
-            let outcome = Box::pin(to_owner(client, document, documents, part, pass)).await;
+            let outcome = Box::pin(to_owner(client, document, &index, part, pass)).await;
             // A name in use counts only at the second attempt, whose number is beyond the documents.
             let is_final =
                 |it: &Failure| it.reason() != Some(batch::NAME_IN_USE) || part >= documents.len();
@@ -103,7 +104,7 @@ pub(crate) async fn all(
 async fn to_owner(
     client: &Client,
     document: &Manifest,
-    all: &[Manifest],
+    index: &DocumentIndex<'_>,
     part: usize,
     pass: Pass<'_>,
 ) -> Result<Applied, Failure> {
@@ -112,7 +113,7 @@ async fn to_owner(
         return Ok(kept);
     }
     // Each has the whole time for itself.
-    let client = client_for(client, document, all);
+    let client = index.client_for(client, document);
     loop {
         let failure = match send_document(&client, document, part, condition, pass.registry).await {
             Ok(applied) => return Ok(applied),
@@ -124,14 +125,14 @@ async fn to_owner(
         }
         if !interrupts(&failure)
             && let Some(session) = session.take()
-            && Box::pin(session.inherit(&client, document, all)).await
+            && Box::pin(session.inherit(&client, document, index.all)).await
         {
             continue;
         }
         if pass.session.is_some() {
             return Err(failure);
         }
-        return in_new_zone(failure, document, all, condition);
+        return in_new_zone(failure, document, index.all, condition);
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! Kinds that hold in every group go to the global one, unless a document repeats a region's own.
 
+use std::cell::OnceCell;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -21,7 +23,35 @@ const MOST_STEPS: usize = 8;
 
 /// A client, with time of its own, of the group that takes one of these documents.
 pub fn client_for(client: &Client, document: &Manifest, all: &[Manifest]) -> Client {
-    let aimed = client.apart().about(object_of(document, all));
+    let find = |key: &DeclarationKey| all.iter().find(|other| key_of(other) == *key);
+    client_about(client, document, object_of(document, &find))
+}
+
+/// The documents of a run, indexed when the first reference among them is followed.
+#[derive(Debug)]
+pub struct DocumentIndex<'a> {
+    pub(crate) all: &'a [Manifest],
+    by_key: OnceCell<BTreeMap<String, &'a Manifest>>,
+}
+
+impl<'a> DocumentIndex<'a> {
+    pub fn new(all: &'a [Manifest]) -> Self {
+        Self { all, by_key: OnceCell::new() }
+    }
+
+    /// As [`client_for`], without searching all documents.
+    pub fn client_for(&self, client: &Client, document: &Manifest) -> Client {
+        client_about(client, document, object_of(document, &|key| self.get(key)))
+    }
+
+    fn get(&self, key: &DeclarationKey) -> Option<&'a Manifest> {
+        let index = || self.all.iter().map(|one| (key_of(one).to_string(), one)).collect();
+        self.by_key.get_or_init(index).get(&key.to_string()).copied()
+    }
+}
+
+fn client_about(client: &Client, document: &Manifest, object: Option<String>) -> Client {
+    let aimed = client.apart().about(object);
     match document {
         Manifest::Service(service) => aimed.declaring(&service.id),
         Manifest::Zone(_) | Manifest::Resource(_) => aimed,
@@ -54,8 +84,11 @@ pub async fn region_with(client: &Client, document: &Manifest) -> Option<Client>
     Some(client.in_group(&name))
 }
 
-/// The object whose owner takes a document. What it refers to may be new, and among `all`.
-fn object_of<'a>(mut document: &'a Manifest, all: &'a [Manifest]) -> Option<String> {
+/// The object whose owner takes a document. `find` looks up the other documents of its run.
+fn object_of<'a>(
+    mut document: &'a Manifest,
+    find: &dyn Fn(&DeclarationKey) -> Option<&'a Manifest>,
+) -> Option<String> {
     for _ in 0..MOST_STEPS {
         let resource = match document {
             Manifest::Zone(zone) => return Some(format!("name/{}", zone.name)),
@@ -64,7 +97,7 @@ fn object_of<'a>(mut document: &'a Manifest, all: &'a [Manifest]) -> Option<Stri
             Manifest::Resource(_) => return None,
         };
         let Some(needed) = anchor_of(resource) else { return Some(key_of(document).to_string()) };
-        match all.iter().find(|other| key_of(other) == needed) {
+        match find(&needed) {
             Some(other) => document = other,
             None => return Some(needed.to_string()),
         }
@@ -100,7 +133,8 @@ mod tests {
             plain("Role", "{ allow: [read] }"),
         ];
         let all = parse(&text.concat(), Format::Yaml, &NoFiles).expect("right");
-        let objects: Vec<_> = all.iter().map(|one| object_of(one, &all)).collect();
+        let index = DocumentIndex::new(&all);
+        let objects: Vec<_> = all.iter().map(|one| object_of(one, &|key| index.get(key))).collect();
         let name = Some("name/shop.example.test".to_owned());
         assert_eq!(objects, [name.clone(), name, Some("service/cart".to_owned()), None]);
     }

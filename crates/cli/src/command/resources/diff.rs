@@ -5,6 +5,7 @@ mod tests;
 
 use std::path::PathBuf;
 
+use holdfast_apply::DocumentIndex;
 use holdfast_apply::diff::against_stored;
 use holdfast_manifest::diff::{Change, between, following, line, verdict};
 use holdfast_types::spec::Service;
@@ -59,11 +60,12 @@ pub(crate) async fn compared(
     documents: &[Manifest],
 ) -> Result<(Page, bool), Failure> {
     let (mut lines, mut data, mut differs) = (Vec::new(), Vec::new(), false);
+    let index = DocumentIndex::new(documents);
     for document in documents {
         client.renew();
         let (kind, name) = apply::name_of(document);
         let region = apply::region_with(client, document).await;
-        let owner = region.unwrap_or_else(|| apply::client_for(client, document, documents));
+        let owner = region.unwrap_or_else(|| index.client_for(client, document));
         let found = against_stored(&owner, stored(&owner, document).await?, document).await?;
         let is_new = found.is_none();
         let changes = found.unwrap_or_default();
