@@ -109,7 +109,9 @@ async fn to_owner(
     pass: Pass<'_>,
 ) -> Result<Applied, Failure> {
     let Pass { condition, mut session, .. } = pass;
-    if let Some(kept) = Box::pin(keep_regional(client, document, part, condition)).await? {
+    if matches!(document, Manifest::Resource(_))
+        && let Some(kept) = Box::pin(keep_regional(client, document, part, condition)).await?
+    {
         return Ok(kept);
     }
     // Each has the whole time for itself.
@@ -216,9 +218,9 @@ async fn send_document(
     local: Option<&dyn LocalRegistry>,
 ) -> Result<Applied, Failure> {
     match document {
-        Manifest::Zone(one) => zone_alone(client, one, part, condition).await,
+        Manifest::Zone(one) => Box::pin(zone_alone(client, one, part, condition)).await,
         Manifest::Service(one) => service(client, one, part, condition, local).await,
-        Manifest::Resource(one) => resource(client, one, part, condition).await,
+        Manifest::Resource(one) => Box::pin(resource(client, one, part, condition)).await,
     }
 }
 
