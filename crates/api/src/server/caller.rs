@@ -126,9 +126,9 @@ pub(crate) struct Call<T> {
 
 impl<T> Call<T> {
     /// Takes a request apart. Errors: it did not pass the gate.
-    pub(crate) fn of(request: Request<T>) -> Result<Self, Status> {
+    pub(crate) fn of(mut request: Request<T>) -> Result<Self, Status> {
         let within = patience(&request);
-        let caller = request.extensions().get::<Caller>().cloned().ok_or_else(|| {
+        let caller = request.extensions_mut().remove::<Caller>().ok_or_else(|| {
             Refusal::new(
                 Code::Internal,
                 "INTERNAL",
