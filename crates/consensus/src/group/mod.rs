@@ -213,8 +213,12 @@ impl Group {
     ) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
         Box::pin(async move {
             // An older member would not understand it, and would stop or decide otherwise.
-            let needed = proposal.command.needed_version();
-            if needed > self.logic_version() {
+            // Finding the needed version encodes the command, so an upgraded group skips it.
+            let may_be_gated = self.logic_version() < holdfast_types::stored::LOGIC_VERSION;
+            let needed = may_be_gated.then(|| proposal.command.needed_version());
+            if let Some(needed) = needed
+                && needed > self.logic_version()
+            {
                 // The view may lag, as after a start.
                 self.read_index().await.map_err(ProposeError::from)?;
                 self.await_first_rules(needed).await;
