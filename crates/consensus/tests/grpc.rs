@@ -142,6 +142,7 @@ impl Cluster {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_group_over_grpc_and_redb_survives_its_leader_and_takes_a_learner() {
     let directory = tempfile::tempdir().expect("a directory");
     let entropy = Arc::new(Counter(AtomicU64::new(1)));

@@ -37,6 +37,7 @@ fn apply_shop(sandbox: &Sandbox, check: &str, rules: &str) -> impl Fn(u16) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_failing_dependency_degrades_the_service_and_can_be_probed_by_hand() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -93,6 +94,7 @@ fn a_shadow_check_is_compared_in_explain() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn flapping_is_shown_in_status_and_explain() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);

@@ -107,6 +107,7 @@ fn has(html: &str, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn pages_cover_region_groups_and_external_services() {
     let sandbox = &Sandbox::prepared();
     let _agent = regions::start(sandbox);
@@ -158,6 +159,7 @@ fn pages_cover_region_groups_and_external_services() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn forms_change_a_region_group_once_and_only_when_they_are_complete() {
     let sandbox = &Sandbox::prepared();
     let _agent = regions::start(sandbox);
@@ -220,6 +222,7 @@ fn a_team_sees_and_changes_only_its_own_services() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn traffic_forms_move_a_service_only_as_previewed() {
     let sandbox = &Sandbox::prepared();
     let _agent = regions::start(sandbox);

@@ -123,6 +123,7 @@ fn failover_is_previewed_repeatable_and_undone_by_failback() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_manual_failover_leaves_automatic_failover_on() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
@@ -139,6 +140,7 @@ fn a_manual_failover_leaves_automatic_failover_on() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_failover_and_a_maintenance_drain_leave_each_other_alone() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -164,6 +166,7 @@ fn a_failover_and_a_maintenance_drain_leave_each_other_alone() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_second_failure_avoids_the_pool_under_maintenance() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
@@ -195,6 +198,7 @@ fn a_change_that_would_leave_an_endpoint_in_dns_for_ipv4_is_refused() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn failover_says_when_nothing_fails_over_by_itself() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -211,6 +215,7 @@ fn failover_says_when_nothing_fails_over_by_itself() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn failback_skips_the_delay_after_an_automatic_failover() {
     for (rules, guardrail) in
         [("hold_down: 1h", "failback in "), ("failback: manual", "ready for manual failback")]
@@ -233,6 +238,7 @@ fn failback_skips_the_delay_after_an_automatic_failover() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn failback_removes_pins_but_not_unrelated_drains_or_maintenance() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "failback: manual");
@@ -261,6 +267,7 @@ fn failback_removes_pins_but_not_unrelated_drains_or_maintenance() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn drain_takes_bare_names_and_keeps_the_last_healthy_endpoint() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -421,6 +428,7 @@ fn service_create_accepts_a_service_that_it_created_before_an_upgrade() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn doctor_warns_of_a_failover_limit_until_outages_are_exempt() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -512,6 +520,7 @@ fn start_with_ttl(sandbox: &Sandbox, ttl: &str) -> Agent {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_cutover_moves_no_traffic_while_the_old_ttl_is_cached() {
     let sandbox = &Sandbox::prepared();
     let _agent = start_with_ttl(sandbox, "1h");
@@ -528,6 +537,7 @@ fn a_cutover_moves_no_traffic_while_the_old_ttl_is_cached() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_cutover_moves_traffic_once_the_old_ttl_has_expired() {
     let sandbox = &Sandbox::prepared();
     let _agent = start_with_ttl(sandbox, "2s");

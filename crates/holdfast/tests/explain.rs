@@ -169,6 +169,7 @@ fn status_and_explain_name_the_window_that_moved_traffic() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn status_lists_an_evacuation_and_the_services_that_cannot_leave() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -197,6 +198,7 @@ fn status_lists_an_evacuation_and_the_services_that_cannot_leave() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_dns_name_leads_to_its_service_in_any_group() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -226,6 +228,7 @@ fn a_dns_name_leads_to_its_service_in_any_group() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_agent_probes_on_request_without_revealing_secrets_or_changing_health() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);

@@ -59,6 +59,7 @@ fn fail_over(sandbox: &Sandbox) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_failover_closes_the_gap_of_a_drill_and_is_replayed_against_a_change() {
     let sandbox = Sandbox::prepared();
     let _agent = sandbox.start();

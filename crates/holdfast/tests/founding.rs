@@ -93,6 +93,7 @@ impl<'a> Host<'a> {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_wiped_first_host_waits_and_still_takes_a_backup() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");
@@ -132,6 +133,7 @@ fn a_joined_host_reaches_the_members_without_keeping_them_in_its_context() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_second_cluster_of_the_same_name_reports_the_first() {
     let sandbox = Sandbox::new();
     let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));
@@ -152,6 +154,7 @@ fn a_second_cluster_of_the_same_name_reports_the_first() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");
@@ -194,6 +197,7 @@ fn new_hosts_continue_a_cluster_with_its_keys_and_region_groups() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_join_names_the_delegation_of_its_regions_zone() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");
@@ -221,6 +225,7 @@ fn a_restore_with_an_invalid_option_writes_nothing() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_forced_recovery_of_the_global_group_leaves_the_region_group_running() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");
@@ -254,6 +259,7 @@ fn doctor_reports_a_rotation_until_its_ca_is_removed() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_reinstalled_first_host_that_ran_init_again_is_reported_as_another_cluster() {
     let sandbox = Sandbox::new();
     let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));
@@ -321,6 +327,7 @@ fn get(server: SocketAddr, path: &str) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_notification_links_to_a_runbook_that_either_agent_of_a_host_serves() {
     let sandbox = Sandbox::new();
     let [ns1, ns2] = ["ns1", "ns2"].map(|name| Host::new(&sandbox, name, "eu"));

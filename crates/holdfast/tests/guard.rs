@@ -219,6 +219,7 @@ impl Stage {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn the_command_switchover_waits_for_the_next_writer() {
     let stage = Stage::new("switch", "2s");
     let _guards = ["e1", "e2"].map(|endpoint| stage.guard(endpoint, "--heartbeat beat --grace 0s"));
@@ -231,6 +232,7 @@ fn the_command_switchover_waits_for_the_next_writer() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_writer_that_keeps_failing_is_down() {
     let stage = Stage::new("crash", "10s");
     stage.edit("ttl: 1h", "ttl: 3s");
@@ -368,6 +370,7 @@ fn start_with_guard_hook(stage: &Stage, first: &str, second: &str) -> [KillOnDro
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn status_doctor_and_an_alert_report_a_guard_without_its_hook() {
     let stage = Stage::new("nohook", "5s");
     let _guards = start_with_guard_hook(&stage, WITH_HOOK, WITHOUT_HOOK);
@@ -384,6 +387,7 @@ fn status_doctor_and_an_alert_report_a_guard_without_its_hook() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_guard_runs_the_actions_for_its_own_endpoint() {
     let stage = Stage::new("hook", "5s");
     let as_user = stage.sandbox.run(&stage.line("e1", WITH_HOOK));

@@ -144,6 +144,7 @@ async fn check(sandbox: &Sandbox, rows: &[Row]) {
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn habits_end_as_users_expect() {
     check(&Sandbox::prepared(), WITHOUT_AN_AGENT).await;
     let half = half();

@@ -30,6 +30,7 @@ fn save(sandbox: &Sandbox, text: &str) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn labels_select_services_and_route_their_alerts() {
     let sandbox = Sandbox::prepared();
     let _agent = sandbox.start();

@@ -51,6 +51,7 @@ fn prints(sandbox: &Sandbox, line: &str, code: i32, expected: &str) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_plan_lowers_the_ttl_until_its_run_ends() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -93,6 +94,7 @@ fn switches_change_together_or_not_at_all() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_traffic_freeze_refuses_planned_moves_until_it_is_waived() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);

@@ -69,6 +69,7 @@ pub(crate) fn start(sandbox: &Sandbox) -> Agent {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_id_never_reaches_another_group() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -93,6 +94,7 @@ fn an_id_never_reaches_another_group() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn previews_pauses_and_the_preflight_cover_a_region() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -122,6 +124,7 @@ fn previews_pauses_and_the_preflight_cover_a_region() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_global_legal_hold_keeps_the_records_of_a_region() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -141,6 +144,7 @@ fn a_global_legal_hold_keeps_the_records_of_a_region() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn events_quotas_and_evacuations_hide_no_region() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -161,6 +165,7 @@ fn events_quotas_and_evacuations_hide_no_region() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_backup_is_restored_into_a_region_that_was_added_again() {
     let sandbox = &Sandbox::prepared();
     let lost = start(sandbox);
@@ -178,6 +183,7 @@ fn a_backup_is_restored_into_a_region_that_was_added_again() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn doctor_reports_the_outage_and_the_missing_setup_of_a_region() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -220,6 +226,7 @@ fn on_terminal(sandbox: &Sandbox, line: &str, typed: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_terminal_is_asked_before_a_dead_pool_is_pinned() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -256,6 +263,7 @@ spec: { receiver: chat, group_wait: 0s, matchers: [alertname=ServiceDown] }
 ";
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn removing_a_region_names_the_incidents_that_stay_open() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -285,6 +293,7 @@ fn an_export_reaches_a_region_behind_silent_agents() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn doctor_asks_for_a_receiver_and_for_anchors_once_they_can_matter() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();

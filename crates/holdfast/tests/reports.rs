@@ -36,6 +36,7 @@ fn fails(sandbox: &Sandbox, line: &str, words: &str) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_imported_objective_is_simulated_reported_and_verified() {
     let sandbox = Sandbox::prepared();
     let run = |line: &str| sandbox.printed(line, "table");

@@ -97,6 +97,7 @@ pub(crate) fn start(sandbox: &Sandbox) -> Agent {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_team_works_in_both_groups_and_sees_no_other_team() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -125,6 +126,7 @@ fn a_team_works_in_both_groups_and_sees_no_other_team() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_team_finds_its_ids_in_a_region_and_meets_a_global_freeze_there() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -148,6 +150,7 @@ fn a_team_finds_its_ids_in_a_region_and_meets_a_global_freeze_there() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_team_reads_the_rules_that_cover_it_and_exports_only_its_own() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -177,6 +180,7 @@ fn a_team_reads_the_rules_that_cover_it_and_exports_only_its_own() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_applied_export_leaves_a_regional_freeze_in_its_region() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -197,6 +201,7 @@ fn an_applied_export_leaves_a_regional_freeze_in_its_region() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn the_dry_run_of_a_move_says_that_it_checks_no_quota() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);
@@ -206,6 +211,7 @@ fn the_dry_run_of_a_move_says_that_it_checks_no_quota() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_status_page_says_that_it_has_one_group() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox);

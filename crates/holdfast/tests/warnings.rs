@@ -93,6 +93,7 @@ fn an_old_export_is_applied_without_what_has_ended_or_needs_an_approval() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_new_cluster_takes_an_export_with_a_removed_pool_and_a_missing_key() {
     let (old, _agent) = start();
     let cart = "Service cart dns: { name: cart.c.test }, checks: [{ name: beat, type: heartbeat, ttl: 1h }], \

@@ -606,6 +606,7 @@ fn how_a_zone_is_signed_goes_there_and_back_and_says_what_a_rollover_waits_for()
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_export_of_more_than_a_thousand_reads_back_as_one_file() {
     let [Manifest::Service(service)] = &yaml(SMALL).expect("right")[..] else {
         panic!("one service")

@@ -417,6 +417,7 @@ proptest! {
 
     /// Time and index never go back, whatever an entry says, and an entry that is past changes nothing.
     #[test]
+    #[ignore = "slow; .ci/long runs it"]
     fn time_and_index_never_go_back(intents in intents(ENTRIES)) {
         let mut state = State::new(GroupId(1));
         let mut clock = Timestamp(1_767_225_600_000);
@@ -475,6 +476,7 @@ proptest! {
 
     /// The serial of a zone grows whenever a secondary would be given anything else of it.
     #[test]
+    #[ignore = "slow; .ci/long runs it"]
     fn a_serial_grows_with_what_a_secondary_is_given(intents in intents(ENTRIES)) {
         let mut state = State::new(GroupId(1));
         let mut clock = Timestamp(1_767_225_600_000);

@@ -80,6 +80,7 @@ fn each_checker_of_safety_can_fail() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_checker_of_liveness_can_fail() {
     let hole = (3, 15, BlackHole { site: 0 });
     finds("L1", ModelSabotage::BlindProbers, &small(Offer::Global, &[hole]));
@@ -135,6 +136,7 @@ fn a_dead_region_with_the_leader_is_left() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn seeds_pass_and_repeat() {
     let swarms = [11, 2].map(|seed| Swarm::draw(seed, 20));
     let reports = swarms.each_ref().map(|swarm| run(swarm, false));
@@ -188,6 +190,7 @@ fn observers_say_down_at_the_rate_of_the_formula() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_region_decides_within_three_seconds_after_a_refusal() {
     let figures = speeds::cases()[0].measure(12).expect("each trial has a failover");
     assert!(figures.p99 <= 3000, "{figures:?}");
@@ -204,6 +207,7 @@ fn a_black_hole_is_left_within_five_seconds_with_the_default_timeout() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_setup_of_a_database_survives_its_operator() {
     let reports = [1, 2, 3, 4, 5, 6].map(|seed| run(&Swarm::database(seed, 20), false));
     for (seed, report) in (1..).zip(&reports) {
@@ -217,6 +221,7 @@ fn each_setup_of_a_database_survives_its_operator() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_checker_of_a_database_can_fail() {
     // Seed 4 has two servers, a switchover hook and a fence.
     let failover = small(Offer::Database { seconds: 0 }, &[(8, 10, BlackHole { site: 0 })]);
@@ -258,11 +263,13 @@ fn an_operators_commands_are_atomic_and_never_undo_each_other() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_operator_sees_only_the_intended_differences_between_versions() {
     scripts_pass(Purpose::Versions, ["equal answers", "upgrades"].map(String::from));
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn each_checker_of_the_operator_can_fail() {
     for (property, purpose, sabotage) in [
         ("O1", Purpose::Invariants, OperatorSabotage::PartialRefusal),

@@ -48,6 +48,7 @@ fn regions_with_groups_of_their_own_pass_and_repeat_bit_for_bit() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn regions_with_groups_of_their_own_pass() {
     let output = sim(&["one", "--regions", "--seed", "1"]);
     assert!(output.status.success(), "{}", text(&output));
@@ -79,6 +80,7 @@ fn made_up_opinions_are_found() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_endpoint_that_most_observers_reach_and_one_condemns_is_found() {
     finds("lone-witness", 11, "only 1 observers failed to reach");
 }

@@ -144,6 +144,7 @@ fn member(cluster: &Cluster, id: AgentId) -> &Member {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_leader_whose_audit_disk_is_full_hands_over_and_is_filled_again() {
     let cluster = serving(NEVER).await;
     cluster.endpoints.refuse(address(0));
@@ -170,6 +171,7 @@ async fn a_leader_whose_audit_disk_is_full_hands_over_and_is_filled_again() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn where_no_store_is_well_the_leader_stays_and_decides() {
     let cluster = serving(NEVER).await;
     cluster.members.iter().for_each(|member| member.audit_disk.fill_up(true));
@@ -248,6 +250,7 @@ async fn halted_members_stand_where_nobody_else_can() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn the_log_of_a_halted_member_does_not_grow_without_bound() {
     let every = 50;
     let cluster = serving(every).await;
@@ -270,6 +273,7 @@ async fn the_log_of_a_halted_member_does_not_grow_without_bound() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn members_know_the_newest_rules_from_the_beginning_and_sum_up_equal_states() {
     let cluster = serving(NEVER).await;
     let newest = |member: &Member| member.agent.group.logic_version() == State::LOGIC_VERSION;

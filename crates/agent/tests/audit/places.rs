@@ -43,6 +43,7 @@ async fn assert_leader_stays(cluster: &Cluster) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn voters_that_do_not_probe_leave_verdicts_to_two_probers_that_never_vote() {
     let voter = |region| Seat { roles: roles(&["voter"]), ..Seat::voter(region) };
     let prober = |region| Seat { roles: roles(&["prober"]), votes: false, ..Seat::voter(region) };
@@ -62,6 +63,7 @@ async fn voters_that_do_not_probe_leave_verdicts_to_two_probers_that_never_vote(
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_witness_does_not_stay_leader() {
     let witness = Seat { roles: AgentRoles::WITNESS, ..Seat::voter("ap") };
     let cluster = serving(&[Seat::voter("eu"), Seat::voter("us"), witness], 100).await;
@@ -73,6 +75,7 @@ async fn a_witness_does_not_stay_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_leader_leaves_a_region_that_doubts_itself_unless_all_do() {
     let cluster = serving(&REGIONS.map(Seat::voter), 0).await;
     let_lead(&cluster, 1).await;
@@ -83,6 +86,7 @@ async fn a_leader_leaves_a_region_that_doubts_itself_unless_all_do() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_leader_leaves_an_evacuated_region() {
     let cluster = serving(&REGIONS.map(Seat::voter), 0).await;
     let (mut service, region) = (shop(1), RegionName::new("eu").expect("a label"));
@@ -127,6 +131,7 @@ async fn a_region_that_dies_with_the_leader_is_left_within_five_seconds() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn clocks_five_seconds_off_are_measured_and_change_no_order_and_no_downtime() {
     let seats =
         [("eu", 5), ("us", 0), ("ap", -5)].map(|(at, skew)| Seat { skew, ..Seat::voter(at) });

@@ -13,6 +13,7 @@ const LEASE: Duration = Duration::from_secs(30);
 
 /// The lost majority may have completed the withdrawal, and given a lease to another writer.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn an_open_withdrawal_waits_a_whole_lease_after_the_recovery() {
     for was_leader in [true, false] {
         let cluster = serving(NEVER).await;

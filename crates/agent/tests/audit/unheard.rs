@@ -25,6 +25,7 @@ async fn a_leader_that_hears_nobody_hands_over_so_that_failures_are_decided() {
 
 /// Without it the two others, one of which is gone, could not even take changes.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_leader_that_hears_nobody_stays_where_the_others_are_no_quorum() {
     let mut cluster = serving(NEVER).await;
     let unheard = cluster.leader().expect("somebody leads").id;

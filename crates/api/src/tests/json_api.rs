@@ -129,6 +129,7 @@ fn matrix() -> Vec<Column> {
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn the_role_matrix_holds_over_http_for_a_token_whose_holder_has_lost_other_roles() {
     let served = Served::start().await;
     let document: Value = serde_json::from_str(holdfast_gateway::openapi()).expect("JSON");
@@ -157,6 +158,7 @@ async fn the_role_matrix_holds_over_http_for_a_token_whose_holder_has_lost_other
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn the_role_matrix_holds_over_grpc_for_an_admin_whose_token_has_the_verbs_of_a_role() {
     let agent = Secured::start().await;
     let mut client = tonic::client::Grpc::new(uncertified(&agent.node, &agent.authority).await);

@@ -108,6 +108,7 @@ pub(super) fn record_reasons(node: &Node, count: u128, length: usize) {
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn unread_exports_keep_no_thread() {
     let node = Node::start().await;
     record_reasons(&node, 20, 900_000);

@@ -190,6 +190,7 @@ mod tests {
 
     /// Nobody can tell it, as where it moved; it can ask.
     #[tokio::test(start_paused = true)]
+    #[ignore = "slow; .ci/long runs it"]
     async fn a_member_that_nobody_can_tell_hears_of_its_removal_when_it_asks() {
         let (mut cluster, _, removed) = removed_while_away().await;
         cluster.net.move_to(removed, "10.0.0.77:7000");

@@ -337,6 +337,7 @@ async fn cut_at_every_operation(loss: Loss) {
 }
 
 #[tokio::test]
+#[ignore = "slow; .ci/long runs it"]
 async fn nothing_acknowledged_is_lost_when_unsynced_writes_vanish() {
     cut_at_every_operation(Loss::Whole).await;
 }

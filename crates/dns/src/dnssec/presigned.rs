@@ -227,6 +227,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "slow; .ci/long runs it"]
     fn what_is_put_in_is_found_while_the_table_grows() {
         let (presigned, mut filler) = (Presigned::default(), Filler::default());
         assert_eq!(presigned.find(&digest(0)), None, "nothing yet");

@@ -49,6 +49,7 @@ fn asked_by_attacker(number: usize) -> Vec<u8> {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_flood_in_the_name_of_a_victim_is_not_amplified() {
     for per_second in [2_000, 20_000] {
         let mut responder = guarded();

@@ -274,6 +274,7 @@ fn what_the_next_slot_needs_is_made_before_it_begins() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn what_was_signed_beforehand_is_what_would_be_signed_for_a_question() {
     for denial in [Denial::Compact, Denial::Nsec3] {
         let mut group = Group::new(denial, &zone_key(KeyAlgorithm::EcdsaP256, 7));

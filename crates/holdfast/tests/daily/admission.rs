@@ -20,6 +20,7 @@ pub(super) fn approval(sandbox: &Sandbox, group: &str) -> String {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn one_approval_moves_traffic_past_two_pools() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -37,6 +38,7 @@ fn one_approval_moves_traffic_past_two_pools() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_approval_does_not_fail_back_to_a_pool_that_has_died_since() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
@@ -54,6 +56,7 @@ fn an_approval_does_not_fail_back_to_a_pool_that_has_died_since() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_freeze_refuses_a_planned_failover_until_it_is_waived() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");

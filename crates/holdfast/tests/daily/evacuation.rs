@@ -24,6 +24,7 @@ fn a_service_that_has_left_already_is_not_listed_as_a_move() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_service_that_cannot_move_is_a_warning_and_with_wait_an_error() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
@@ -55,6 +56,7 @@ fn a_service_that_cannot_move_is_a_warning_and_with_wait_an_error() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn one_command_covers_every_group_and_each_group_approves_alone() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();

@@ -46,6 +46,7 @@ fn natural_spellings_run_the_intended_command() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_host_is_drained_in_every_service_or_in_none() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");
@@ -69,6 +70,7 @@ fn a_host_is_drained_in_every_service_or_in_none() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_window_mutes_by_default_and_drains_by_a_service_label() {
     let sandbox = &Sandbox::prepared();
     let _agent = start(sandbox, "");

@@ -108,6 +108,7 @@ fn variables_are_limited() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_attachment_counts_each_time_it_is_named() {
     let pem = format!("-----BEGIN CERTIFICATE-----\n{}", "A".repeat(1_000_000));
     let files = Attachments([("ca.pem".to_owned(), pem.into_bytes())].into());

@@ -41,6 +41,7 @@ fn ask(world: &mut World, question: &str) -> String {
 
 /// The invariants check every query type at the service's own name after each entry.
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn an_alias_has_a_live_address_for_every_mix_of_endpoints_and_verdicts() {
     for (mix, policy) in (0..27).flat_map(|mix| [(mix, "failover"), (mix, "weighted")]) {
         let kinds = [mix % 3, mix / 3 % 3, mix / 9];

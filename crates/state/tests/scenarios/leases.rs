@@ -89,6 +89,7 @@ fn a_revision_holds_the_manifest_without_leased_endpoints() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_lease_has_a_limited_number_of_services_and_deleted_ones_do_not_count() {
     let mut world = world();
     let most = RegistrationLease::MOST_SERVICES;

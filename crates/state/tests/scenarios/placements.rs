@@ -267,6 +267,7 @@ fn every_placement_decides_as_promised() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn three_regions_of_three_decide_while_a_quorum_lives() {
     let regions = [0, 0, 0, 1, 1, 1, 2, 2, 2];
     let group = group(&regions);

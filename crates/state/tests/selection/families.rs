@@ -126,6 +126,7 @@ fn hold_rules<const N: usize>(endpoints: [&str; N], kinds: usize) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_dual_stack_pool_fails_over_to_a_host_name() {
     hold_rules(["e1:4", "e2:6", "u1:h"], 2);
 }

@@ -267,6 +267,7 @@ fn service() -> Service {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn an_endpoint_outlives_the_agent_it_reports_through() {
     let cluster = Cluster::start().await;
     let (first, second) = cluster.followers();
@@ -352,6 +353,7 @@ async fn a_beat_waits_for_the_next_leader() {
 
 /// A follower tracks no heartbeat checks until it is elected.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_new_leader_detects_a_silent_endpoint() {
     let mut cluster = Cluster::start().await;
     let (follower, _) = cluster.followers();
@@ -385,6 +387,7 @@ async fn an_observer_is_heard_through_another_member() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn nobody_is_silent_whose_reports_wait_for_a_stalled_log() {
     let cluster = Cluster::start().await;
     let mut service = service();
@@ -463,6 +466,7 @@ async fn a_digest_without_news_rests_between_its_pages_and_holds_up_no_failure()
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_failure_goes_between_the_pages_of_a_digest_and_no_page_takes_it_back() {
     let cluster = with_six_pages().await;
     let (first, _) = cluster.followers();
@@ -536,6 +540,7 @@ async fn observers_confirm_a_suspicion_without_a_leader() {
 
 /// An endpoint that never reports gets no traffic while another one is up, and has a TTL to begin.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn an_endpoint_that_never_reports_is_silent_beside_one_that_does() {
     let cluster = Cluster::start().await;
     let mut service = service();

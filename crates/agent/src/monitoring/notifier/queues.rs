@@ -204,6 +204,7 @@ mod tests {
 
     /// A look at all letters for each delivery would take minutes.
     #[test]
+    #[ignore = "slow; .ci/long runs it"]
     fn a_full_outbox_is_delivered_in_its_order() {
         let (mut outbox, most) = (Outbox::default(), Outbox::MOST as u64);
         for number in 0..most {

@@ -69,6 +69,7 @@ async fn live(cluster: &mut Cluster, time: Duration) -> (usize, [u128; 3]) {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_group_whose_members_drift_apart_slows_down_once_and_decides_again() {
     let mut cluster = Cluster::formed(3).await;
     cluster.leader().await;

@@ -223,6 +223,7 @@ async fn two_of_five_are_no_quorum_at_any_moment() {
 
 /// Two operators, one on each side of a cut, who do not know of each other.
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn of_two_recoveries_the_later_one_goes_on_where_they_meet() {
     let mut cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;

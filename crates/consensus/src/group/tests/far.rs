@@ -65,6 +65,7 @@ async fn round_trips_to_commit(hints: bool) -> u128 {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_new_leader_commits_within_four_round_trips_and_only_real_answers_confirm_it() {
     let (hinted, bisected) =
         (round_trips_to_commit(true).await, round_trips_to_commit(false).await);

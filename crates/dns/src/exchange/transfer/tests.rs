@@ -264,6 +264,7 @@ fn an_increment_follows_aliases_and_looks_at_no_other_names() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_zone_of_too_many_aliases_is_transferred_as_a_whole() {
     for (aliases, expected) in [(1_000, 4 + 2 * 1_000), (1_001, 2 + 6 + 10_000 + 1_001)] {
         let labels: Vec<String> = (0..aliases).map(|number| format!("alias{number}")).collect();

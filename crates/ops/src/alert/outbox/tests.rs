@@ -234,6 +234,7 @@ fn a_flood_of_external_letters_leaves_room_for_own_ones() {
 
 /// A look at all letters for each new one would take minutes.
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn as_many_severe_letters_as_there_is_room_for_replace_all_others() {
     let mut outbox = Outbox::default();
     let most = Outbox::MOST as u64;

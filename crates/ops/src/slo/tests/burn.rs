@@ -125,6 +125,7 @@ fn a_replay_at_another_target_has_other_pages() {
 
 /// Deadlines are only a short cut: judging each second gives the same pages.
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn deadlines_miss_no_page() {
     let (mut dice, mut all) = (Dice(7), 0);
     for _ in 0..8 {

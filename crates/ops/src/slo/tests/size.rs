@@ -62,6 +62,7 @@ impl Year {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_year_of_flapping_fits_and_keeps_the_sum_of_each_day() {
     let (mut year, mut dice) = (Year::new(json!({})), Dice(1));
     // Every third minute, so that the test is quick; in the last days, each minute.

@@ -174,6 +174,7 @@ async fn ten_thousand_services_are_found_down_without_the_observer_of_their_site
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_healthy_virtual_host_among_hanging_ones_is_probed_on_time() {
     let observers = Site::new(1000, 1).observe().await;
     observers.script(|script| script.set("e0", Does::Pass));
@@ -211,6 +212,7 @@ async fn a_server_that_answers_gets_a_burst_sixteen_probes_at_a_time() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn prediction_drill_and_outage_agree_under_any_limit() {
     let defaults = SchedulerConfig::default();
     let per_host = SchedulerConfig { per_host: 16, ..defaults };

@@ -119,6 +119,7 @@ async fn one_failover_is_as_fast_without_recorded_deliveries() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_mass_failover_takes_no_longer_than_a_scan_and_its_batches() {
     for (limits, names, moved) in
         [(ROUTE53, 500, 500), (ROUTE53, 10_000, 500), (ROUTE53, 3000, 30), (CLOUDFLARE, 500, 500)]
@@ -260,6 +261,7 @@ async fn a_name_whose_marker_is_on_the_next_page_gets_its_own_lookup() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_new_leader_writes_a_site_outage_to_each_flaky_provider() {
     let mut zone = Inherited::new(10_000, 300, true);
     (0..300).for_each(|number| fail_over(&mut zone.desired, &label(number), 1));

@@ -111,6 +111,7 @@ fn a_registration_publishes_two_names_whatever_the_size_of_its_pool() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn what_follows_a_copy_for_a_snapshot_costs_what_it_changes() {
     let mut state = group_of(3000);
     let copy = state.snapshot().clone();

@@ -20,6 +20,7 @@ fn are_all_up(view: &View) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_failure_overtakes_the_first_opinions_on_many_services() {
     let cluster = Cluster::start().await;
     cluster.change(Command::ApplyService { service: probed(1), if_revision: None }).await;
@@ -71,6 +72,7 @@ async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_slow_log_gets_each_report_once() {
     let entries_of_a_failure = async |commit| {
         let cluster = Cluster::start_on(SyncPolicy::After(commit)).await;

@@ -87,6 +87,7 @@ async fn a_working_standby_is_seen_at_once_whether_or_not_the_leader_observes_it
 }
 
 #[tokio::test(start_paused = true)]
+#[ignore = "slow; .ci/long runs it"]
 async fn a_standby_that_fails_at_the_switch_is_never_seen() {
     let cluster = Cluster::start().await;
     start_drill(&cluster, with_standby()).await;

@@ -206,6 +206,7 @@ fn group() -> Group {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn nobody_acts_beyond_the_end_of_a_grant() {
     let (group, mut grants) = (group(), 0);
     for seed in 0..SEEDS {

@@ -65,6 +65,7 @@ fn recount(records: &[&Record]) -> Vec<u64> {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_year_of_many_objectives_equals_a_recount_from_the_audit_log() {
     let asked = std::env::var("HOLDFAST_OBJECTIVES").ok().and_then(|text| text.parse().ok());
     let count = asked.unwrap_or(40);

@@ -77,6 +77,7 @@ fn answers_with_us(shop: &mut Shop) -> u32 {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_ramp_shows_in_the_answers_of_every_plain_policy() {
     for policy in [Policy::Failover, Policy::Weighted, Policy::Multivalue { max: 8 }] {
         let mut shop = Shop::new(|service| service.policy = policy.clone());

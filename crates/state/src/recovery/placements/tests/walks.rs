@@ -30,6 +30,7 @@ fn step(shop: &mut Shop, seed: &mut u64) {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn nothing_dead_is_served_while_something_lives_unless_a_brake_says_why() {
     let mut splits = 0;
     for walk in 0..WALKS {

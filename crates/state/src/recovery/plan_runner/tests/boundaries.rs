@@ -186,6 +186,7 @@ fn audited(event: &Event) -> Option<String> {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_leader_that_dies_after_any_entry_changes_no_effect_and_no_end() {
     let mut calm = Crew::new(true);
     let entries = calm.finish(None);

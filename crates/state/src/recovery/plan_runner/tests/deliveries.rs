@@ -494,6 +494,7 @@ fn after_a_restore_only_new_reports_count() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn one_alert_explains_a_thousand_lagging_services_and_all_recover() {
     let names: Vec<_> = (0..1000).map(|number| format!("s{number:03}")).collect();
     let mut site = Site::with(names.iter().map(|name| external(name)).collect());

@@ -150,6 +150,7 @@ fn an_evacuation_starts_when_the_last_witness_agrees() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
 fn a_thousand_services_leave_a_region_with_one_entry_for_each_wave() {
     let names: Vec<String> = (0..1000).map(|number| format!("s{number}")).collect();
     let mut site = Site::with(names.iter().map(|name| declared(name)).collect());
