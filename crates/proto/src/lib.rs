@@ -18,9 +18,6 @@ mod generated;
 pub mod metadata;
 mod server;
 
-#[cfg(test)]
-mod tests;
-
 pub use client::Transport;
 pub use generated::{COMPACT_DESCRIPTORS, DESCRIPTORS, hook, internal, v1};
 pub use payload::Payload;

@@ -6,9 +6,9 @@ use tonic::codegen::http::uri::PathAndQuery;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Response, Result, Status};
 
-use crate::hook::hook_client::HookClient;
-use crate::hook::hook_server::{Hook, HookServer};
-use crate::hook::{CallRequest, CallResponse};
+use holdfast_proto::hook::hook_client::HookClient;
+use holdfast_proto::hook::hook_server::{Hook, HookServer};
+use holdfast_proto::hook::{CallRequest, CallResponse};
 
 const LIMIT: usize = 100;
 
@@ -29,13 +29,13 @@ impl Hook for Echo {
 }
 
 async fn serve() -> Channel {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = format!("http://{}", listener.local_addr().expect("it is bound"));
     let service =
         HookServer::new(Echo).max_decoding_message_size(LIMIT).max_encoding_message_size(2 * LIMIT);
     let server = tonic::transport::Server::builder().add_service(service);
     tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-    Endpoint::from_shared(address).unwrap().connect_lazy()
+    Endpoint::from_shared(address).expect("a valid URL").connect_lazy()
 }
 
 /// A request of `length + 4` bytes.
@@ -88,10 +88,10 @@ async fn unknown_methods_and_malformed_messages_get_their_status() {
 /// The released items that are not generated. `holdfast-wire` tests the generated ones.
 #[allow(unused_imports, reason = "resolving the imports is the test")]
 mod released_paths {
-    use crate::metadata::{
+    use holdfast_proto::metadata::{
         ABOUT_METADATA, ACTOR_METADATA, DECLARES_METADATA, DRIFT_METADATA, EMERGENCY_METADATA,
         GROUP_METADATA, GROUPS_METADATA, GROUPS_NOTE_METADATA, INDEX_METADATA, INTENT_METADATA,
         LEEWAY_METADATA, NOTE_METADATA, STOPPED_METADATA,
     };
-    use crate::{DESCRIPTORS, Payload, Server, Transport, hook, v1};
+    use holdfast_proto::{DESCRIPTORS, Payload, Server, Transport, hook, v1};
 }
