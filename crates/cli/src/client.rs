@@ -9,7 +9,7 @@ pub(crate) fn certificate_serial(client: &Client) -> Option<String> {
 }
 
 /// Waits until the client has another certificate than this one.
-pub(crate) async fn renewal_of(serial: Option<&String>, client: &Client) {
+pub(crate) async fn await_certificate_renewal(serial: Option<&String>, client: &Client) {
     while certificate_serial(client).as_ref() == serial {
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     }

@@ -114,11 +114,11 @@ fn next_request(client: &Client) -> Client {
 
 /// The pause before a failed request is repeated in the background.
 fn pause_after(failure: &Failure) -> Duration {
-    jittered(if failure.exit() == Exit::Unavailable { RETRY_PAUSE } else { REFUSAL_PAUSE })
+    add_jitter(if failure.exit() == Exit::Unavailable { RETRY_PAUSE } else { REFUSAL_PAUSE })
 }
 
 /// A random pause, so that the clients of a lost agent do not all retry together.
-pub(crate) fn jittered(mean: Duration) -> Duration {
+pub(crate) fn add_jitter(mean: Duration) -> Duration {
     let random = uuid::Uuid::new_v4().as_bytes()[0];
     mean / 2 + mean * u32::from(random) / 256
 }

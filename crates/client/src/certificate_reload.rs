@@ -119,7 +119,7 @@ impl Following {
         if !self.material().is_same(before) {
             return Err(Failure::error("the certificate files have just changed"));
         }
-        let mut texts = Texts::read(&self.files, &self.store);
+        let mut texts = PemContents::read(&self.files, &self.store);
         match part {
             Part::Certificate => texts.cert = text.to_owned(),
             Part::Authorities => texts.ca = text.to_owned(),
@@ -138,13 +138,13 @@ impl Following {
 }
 
 /// The contents of the files, or their replacements from the store.
-struct Texts {
+struct PemContents {
     cert: String,
     key: String,
     ca: String,
 }
 
-impl Texts {
+impl PemContents {
     fn read(files: &TlsFiles, store: &Store) -> Self {
         let current = |file: &Path| {
             let configured = read(file);
@@ -163,7 +163,7 @@ impl Texts {
 pub fn load(files: &TlsFiles, store: &Store, now: Timestamp) -> Result<TlsMaterial, TlsError> {
     // A pipe can be read only once.
     let are_regular = files.ca.iter().chain([&files.cert, &files.key]).all(|file| file.is_file());
-    if are_regular && let Ok(material) = Texts::read(files, store).check(now) {
+    if are_regular && let Ok(material) = PemContents::read(files, store).check(now) {
         return Ok(material);
     }
     TlsMaterial::load(files, now)

@@ -395,7 +395,7 @@ impl Client {
             if asked.len() < AT_ONCE
                 && let Some(address) = untried.pop_front()
             {
-                let limit = self.attempt_limit(self.sharing_time(&address, &untried));
+                let limit = self.attempt_limit(self.agents_sharing_deadline(&address, &untried));
                 asked.push(self.ask_one(self.member(&address)?, limit, attempt));
             }
             let may_begin = !untried.is_empty() && asked.len() < AT_ONCE;
@@ -445,8 +445,10 @@ impl Client {
         };
         let said = tokio::time::timeout(limit, asking).await.ok();
         match &said {
-            Some(Ok(response)) => self.hear_from(&member.address, response.metadata()),
-            Some(Err(status)) => self.hear_from(&member.address, status.metadata()),
+            Some(Ok(response)) => {
+                self.remember_responding_agent(&member.address, response.metadata())
+            }
+            Some(Err(status)) => self.remember_responding_agent(&member.address, status.metadata()),
             None => {}
         }
         let speaks_tls = match &said {

@@ -71,7 +71,11 @@ impl Store {
 
     /// Replaces a document. If no directory can be written, it stays in memory.
     pub(crate) fn write(&self, name: &str, text: &str) {
-        if self.directories.iter().any(|directory| write_in(directory, name, text).is_ok()) {
+        if self
+            .directories
+            .iter()
+            .any(|directory| write_to_directory(directory, name, text).is_ok())
+        {
             self.memory().remove(name);
         } else {
             self.memory().insert(name.to_owned(), text.to_owned());
@@ -109,7 +113,7 @@ fn is_ours(directory: &Path) -> bool {
 
 /// Unlike [`holdfast_host::replace_files`], this needs no lock, and neither follows a link nor keeps
 /// the old owner: several commands may write at once, in a directory that other users can write.
-fn write_in(directory: &Path, name: &str, text: &str) -> io::Result<()> {
+fn write_to_directory(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
     if !is_ours(directory) {
         return Err(io::ErrorKind::PermissionDenied.into());
@@ -146,7 +150,7 @@ mod tests {
         let other = dir.path().join("other");
         fs::write(&other, "kept").unwrap();
         std::os::unix::fs::symlink(&other, path(dir.path(), MEMBERS)).unwrap();
-        write_in(dir.path(), MEMBERS, "a1").unwrap();
+        write_to_directory(dir.path(), MEMBERS, "a1").unwrap();
         assert_eq!(fs::read_to_string(other).unwrap(), "kept");
     }
 
@@ -173,7 +177,7 @@ mod tests {
         let draft = |name| dir.path().join(format!(".holdfast-draft-{}-{name}.a1B2c3", user()));
         let drafts = [MEMBERS, "members-2"].map(draft);
         drafts.iter().for_each(|path| fs::write(path, "").unwrap());
-        write_in(dir.path(), MEMBERS, "a1").unwrap();
+        write_to_directory(dir.path(), MEMBERS, "a1").unwrap();
         assert_eq!(drafts.map(|path| path.exists()), [false, true]);
     }
 }

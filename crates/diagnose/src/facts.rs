@@ -19,7 +19,7 @@ use crate::survey::Survey;
 const SLO_PAGE_SIZE: u32 = 1000;
 const STALE_CONSISTENCY: i32 = pb::Consistency::Stale as i32;
 
-type Cached<T> = OnceCell<Result<T, Failure>>;
+type CachedRead<T> = OnceCell<Result<T, Failure>>;
 
 /// The state of one group, as far as the caller may read it.
 #[derive(Debug)]
@@ -31,16 +31,16 @@ pub struct Facts {
     pub(crate) namespace: String,
     /// When the collection started.
     pub(crate) now: Timestamp,
-    overview: Cached<pb::GetStatusResponse>,
-    services: Cached<pb::ListServicesResponse>,
-    zones: Cached<pb::ListZonesResponse>,
-    alerts: Cached<pb::ListAlertsResponse>,
-    resources: Cached<Vec<Resource>>,
-    plan_checks: Cached<Vec<pb::PlanCheck>>,
+    overview: CachedRead<pb::GetStatusResponse>,
+    services: CachedRead<pb::ListServicesResponse>,
+    zones: CachedRead<pb::ListZonesResponse>,
+    alerts: CachedRead<pb::ListAlertsResponse>,
+    resources: CachedRead<Vec<Resource>>,
+    plan_checks: CachedRead<Vec<pb::PlanCheck>>,
 }
 
 async fn get_or_fetch<T>(
-    cell: &Cached<T>,
+    cell: &CachedRead<T>,
     read: impl Future<Output = Result<T, Failure>>,
 ) -> Result<&T, Failure> {
     cell.get_or_init(|| read).await.as_ref().map_err(Failure::clone)

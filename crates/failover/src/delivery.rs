@@ -65,7 +65,7 @@ impl DeliveryProblem {
     /// Creates a problem, and truncates a long explanation.
     pub fn new(cause: LagCause, detail: &str) -> Self {
         let detail = if detail.is_empty() { cause.label() } else { detail };
-        Self { cause, detail: truncated(detail).into() }
+        Self { cause, detail: truncate_text(detail).into() }
     }
 }
 
@@ -75,7 +75,7 @@ impl fmt::Display for DeliveryProblem {
     }
 }
 
-fn truncated(text: &str) -> &str {
+fn truncate_text(text: &str) -> &str {
     &text[..text.floor_char_boundary(MAX_DETAIL)]
 }
 
@@ -148,7 +148,7 @@ impl DeliveryReport {
 
     /// Returns the obstacle as it is stored.
     pub fn stored_obstacle(&self) -> Option<&str> {
-        self.obstacle.as_deref().map(truncated)
+        self.obstacle.as_deref().map(truncate_text)
     }
 }
 
@@ -198,7 +198,7 @@ fn addresses(endpoints: &[Served]) -> BTreeSet<&Address> {
 }
 
 /// Returns `true` if a record's value leads to the endpoint with this address.
-fn leads_to(value: &Address, endpoint: &Address, hosts: &Hosts) -> bool {
+fn points_to_address(value: &Address, endpoint: &Address, hosts: &Hosts) -> bool {
     match value {
         Address::Ip(ip) => hosts.ips(endpoint).contains(ip),
         // The AWS console puts this label before the name of a load balancer.
@@ -312,8 +312,9 @@ impl Delivery {
         if lag.found.is_empty() {
             return OutdatedAnswer { endpoints: accepted, ..OutdatedAnswer::default() };
         }
-        let is_unknown =
-            |value: &&Address| !spec.endpoints().any(|(_, it)| leads_to(value, &it.address, hosts));
+        let is_unknown = |value: &&Address| {
+            !spec.endpoints().any(|(_, it)| points_to_address(value, &it.address, hosts))
+        };
         let unknown = lag.found.iter().filter(is_unknown).count();
         if unknown == lag.found.len() && accepted.iter().any(|it| it.address.host_name().is_some())
         {
@@ -322,7 +323,9 @@ impl Delivery {
         }
         let endpoints: Vec<_> = spec
             .endpoints()
-            .filter(|(_, it)| lag.found.iter().any(|value| leads_to(value, &it.address, hosts)))
+            .filter(|(_, it)| {
+                lag.found.iter().any(|value| points_to_address(value, &it.address, hosts))
+            })
             .map(|(pool, it)| Served {
                 pool: pool.name.clone(),
                 endpoint: it.name.clone(),

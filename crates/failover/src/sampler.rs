@@ -327,7 +327,7 @@ impl Sampler {
             Run::Passes(_) => 0,
         };
         let lacking = if may_overlap { fall.saturating_sub(failures) } else { 0 };
-        let soonest = RoundTrip::soonest(timeout);
+        let soonest = RoundTrip::earliest_overdue_time(timeout);
         // One prompt answer ends a slow spell, which the estimate would remember for minutes.
         let has_recovered = self.state == ObserverState::Up && self.latest[0].get() <= soonest / 2;
         let usual = if has_recovered { soonest } else { usual };
@@ -514,11 +514,11 @@ impl RoundTrip {
     fn usual(&self, timeout: Duration) -> Option<Duration> {
         let (smooth, deviation) = self.estimate?;
         let measured = Duration::from_micros(smooth.saturating_add(deviation.saturating_mul(4)));
-        Some(measured.max(Self::soonest(timeout)))
+        Some(measured.max(Self::earliest_overdue_time(timeout)))
     }
 
     /// Returns the time before which no answer is overdue.
-    fn soonest(timeout: Duration) -> Duration {
+    fn earliest_overdue_time(timeout: Duration) -> Duration {
         (timeout / 4).clamp(Self::SOONEST.0, Self::SOONEST.1).max(timeout / 8)
     }
 }

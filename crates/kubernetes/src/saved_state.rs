@@ -26,7 +26,7 @@ impl SavedState {
 
     /// Returns the store, with the documents of the Lease that can be trusted.
     pub(crate) fn restore(&self, lease: &Lease) -> Store {
-        *self.store.memory() = self.verified(lease).unwrap_or_default();
+        *self.store.memory() = self.verified_documents(lease).unwrap_or_default();
         self.store.clone()
     }
 
@@ -39,7 +39,7 @@ impl SavedState {
         annotations.insert(ANNOTATION.to_owned(), format!("{tag} {json}"));
     }
 
-    fn verified(&self, lease: &Lease) -> Option<Documents> {
+    fn verified_documents(&self, lease: &Lease) -> Option<Documents> {
         let (tag, json) = lease.metadata.annotations.as_ref()?.get(ANNOTATION)?.split_once(' ')?;
         let mut documents: Documents = serde_json::from_str(json).ok()?;
         let tag = HEXLOWER.decode(tag.as_bytes()).unwrap_or_default();

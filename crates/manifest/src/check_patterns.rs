@@ -37,13 +37,13 @@ pub fn patterns(check: &Check) -> Vec<&str> {
         if let Some(BodyExpectation::Matches(pattern)) = &request.expect_body {
             found.push(pattern.as_str());
         }
-        found.extend(in_assertions(&request.assertions));
-        found.extend(in_dialogue(&request.dialogue));
+        found.extend(assertion_patterns(&request.assertions));
+        found.extend(dialogue_patterns(&request.dialogue));
     }
     match &check.kind {
-        CheckKind::Tcp(tcp) => found.extend(in_dialogue(&tcp.dialogue)),
-        CheckKind::Dns(dns) => found.extend(in_assertions(&dns.assertions)),
-        CheckKind::Promql(promql) => found.extend(in_assertions(&promql.assertions)),
+        CheckKind::Tcp(tcp) => found.extend(dialogue_patterns(&tcp.dialogue)),
+        CheckKind::Dns(dns) => found.extend(assertion_patterns(&dns.assertions)),
+        CheckKind::Promql(promql) => found.extend(assertion_patterns(&promql.assertions)),
         CheckKind::Transaction(transaction) => {
             let extractions = transaction.all_steps().flat_map(|(_, step)| &step.extract);
             let from_body = extractions.filter(|one| one.source.part == ResponsePart::Body);
@@ -55,14 +55,14 @@ pub fn patterns(check: &Check) -> Vec<&str> {
     found
 }
 
-fn in_assertions(assertions: &[Assertion]) -> impl Iterator<Item = &str> {
+fn assertion_patterns(assertions: &[Assertion]) -> impl Iterator<Item = &str> {
     assertions
         .iter()
         .filter(|one| matches!(one.operator, AssertOperator::Matches | AssertOperator::NotMatches))
         .map(|one| one.value.as_str())
 }
 
-fn in_dialogue(steps: &[DialogueStep]) -> impl Iterator<Item = &str> {
+fn dialogue_patterns(steps: &[DialogueStep]) -> impl Iterator<Item = &str> {
     let expected = steps.iter().filter(|step| step.action == DialogueAction::Expect);
     expected.filter_map(|step| std::str::from_utf8(&step.data).ok())
 }

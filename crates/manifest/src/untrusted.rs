@@ -48,7 +48,7 @@ pub fn parse_untrusted(
     files: &Attachments,
 ) -> Result<Vec<Manifest>, Vec<ManifestError>> {
     if text.len() > MAX_REQUEST_BYTES {
-        return Err(exceeded(MAX_REQUEST_BYTES, "bytes"));
+        return Err(limit_exceeded_errors(MAX_REQUEST_BYTES, "bytes"));
     }
     let text = saved::text(text.into())
         .map_err(|message| vec![ManifestError::Shape { place: TextPosition(None), message }])?;
@@ -57,31 +57,31 @@ pub fn parse_untrusted(
     if format == Format::Yaml {
         // Only a document has this key at the margin. Other layouts are counted after parsing.
         if text.lines().filter(|line| line.starts_with("kind:")).count() > MAX_REQUEST_DOCUMENTS {
-            return Err(exceeded(MAX_REQUEST_DOCUMENTS, "documents"));
+            return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
         }
         scan::<narrow::KeyLimitCheck>(&text, node_limit(&text))
-            .map_err(|error| vec![shortened(scan_error(&text, is_json, error))])?;
+            .map_err(|error| vec![truncate_error(scan_error(&text, is_json, error))])?;
     }
     variables::current(|variables| variables.pass_over(&text));
     let documents = variables::with_limit(MAX_EXPANDED_BYTES, || read_documents(&text, format))
-        .ok_or_else(|| exceeded(MAX_EXPANDED_BYTES, "bytes inserted by variables"))?;
+        .ok_or_else(|| limit_exceeded_errors(MAX_EXPANDED_BYTES, "bytes inserted by variables"))?;
     if documents.len() > MAX_REQUEST_DOCUMENTS {
-        return Err(exceeded(MAX_REQUEST_DOCUMENTS, "documents"));
+        return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
     }
     if documents.iter().flatten().map(matcher_cost).sum::<usize>() > MAX_MATCHER_COST {
-        return Err(exceeded(MAX_MATCHER_COST, "for the cost of its matchers"));
+        return Err(limit_exceeded_errors(MAX_MATCHER_COST, "for the cost of its matchers"));
     }
 
-    let files = Metered { files, bytes_read: Cell::new(0) };
+    let files = MeteredAttachments { files, bytes_read: Cell::new(0) };
     let mut manifests = Vec::new();
     let mut errors = Vec::new();
     for (document, number) in documents.into_iter().zip(1..) {
         match document.and_then(|document| document.into_manifests(number, &files)) {
             Ok(parsed) => manifests.extend(parsed),
-            Err(error) => errors.push(shortened(variables::explained(error, &text))),
+            Err(error) => errors.push(truncate_error(variables::explained(error, &text))),
         }
         if files.is_exhausted() {
-            return Err(exceeded(MAX_EXPANDED_BYTES, "bytes of attached files"));
+            return Err(limit_exceeded_errors(MAX_EXPANDED_BYTES, "bytes of attached files"));
         }
         if errors.len() == MAX_ERRORS {
             break;
@@ -95,7 +95,7 @@ fn node_limit(text: &str) -> usize {
     MAX_NODES.min(MIN_NODES + NODES_PER_BYTE * text.len())
 }
 
-fn exceeded(limit: usize, unit: &'static str) -> Vec<ManifestError> {
+fn limit_exceeded_errors(limit: usize, unit: &'static str) -> Vec<ManifestError> {
     vec![ManifestError::RequestLimit { limit, unit }]
 }
 
@@ -163,7 +163,9 @@ fn read_documents(text: &str, format: Format) -> Vec<Result<Document, ManifestEr
             Err(ManifestError::Empty) => {}
             Err(error) => {
                 let padded = split::at_its_position(text, range);
-                results.push(Err(shortened(documents_in(&padded, format).err().unwrap_or(error))));
+                results.push(Err(truncate_error(
+                    documents_in(&padded, format).err().unwrap_or(error),
+                )));
                 errors += 1;
                 bytes_reread += padded.len();
             }
@@ -183,7 +185,7 @@ fn matcher_cost(document: &Document) -> usize {
     }
 }
 
-fn shortened(mut error: ManifestError) -> ManifestError {
+fn truncate_error(mut error: ManifestError) -> ManifestError {
     let texts = match &mut error {
         ManifestError::Shape { message, .. } => vec![message],
         ManifestError::Impossible { what, error, .. } => {
@@ -199,18 +201,18 @@ fn shortened(mut error: ManifestError) -> ManifestError {
 }
 
 /// Counts an attachment each time that a manifest names it.
-struct Metered<'a> {
+struct MeteredAttachments<'a> {
     files: &'a Attachments,
     bytes_read: Cell<usize>,
 }
 
-impl Metered<'_> {
+impl MeteredAttachments<'_> {
     fn is_exhausted(&self) -> bool {
         self.bytes_read.get() > MAX_EXPANDED_BYTES
     }
 }
 
-impl Resolver for Metered<'_> {
+impl Resolver for MeteredAttachments<'_> {
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let bytes = self.files.read(name)?;
         self.bytes_read.set(self.bytes_read.get() + bytes.len());

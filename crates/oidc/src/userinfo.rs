@@ -44,11 +44,12 @@ pub(crate) fn join_tokens(id_token: &str, access_token: Option<&str>) -> String 
 /// Returns the ID token and the access token in a bearer token.
 pub(crate) fn split_tokens(bearer: &str) -> Result<(&str, Option<String>), OidcError> {
     let Some((id_token, encoded)) = bearer.split_once(SEPARATOR) else { return Ok((bearer, None)) };
-    let decoded = BASE64URL_NOPAD.decode(encoded.as_bytes()).map_err(|_| malformed())?;
-    Ok((id_token, Some(String::from_utf8(decoded).map_err(|_| malformed())?)))
+    let decoded =
+        BASE64URL_NOPAD.decode(encoded.as_bytes()).map_err(|_| malformed_token_error())?;
+    Ok((id_token, Some(String::from_utf8(decoded).map_err(|_| malformed_token_error())?)))
 }
 
-fn malformed() -> OidcError {
+fn malformed_token_error() -> OidcError {
     OidcError::invalid("the access token is malformed")
 }
 
@@ -76,7 +77,8 @@ impl Provider {
         let metadata = self.metadata().await?;
         let url = required(metadata.userinfo_endpoint.as_deref(), "userinfo")?;
         let bearer = HeaderValue::try_from(format!("Bearer {access_token}"));
-        let headers = HeaderMap::from_iter([(AUTHORIZATION, bearer.map_err(|_| malformed())?)]);
+        let headers =
+            HeaderMap::from_iter([(AUTHORIZATION, bearer.map_err(|_| malformed_token_error())?)]);
         let response = self.send(Method::GET, url, headers, String::new()).await?;
         if matches!(response.status, 401 | 403) {
             return Err(OidcError::invalid("the userinfo endpoint refused the access token"));

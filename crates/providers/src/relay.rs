@@ -161,10 +161,10 @@ impl<'a> Router<'a> {
         let place = routes.iter().position(|route| *route == current).unwrap_or_default();
         routes.rotate_left(place);
         routes.retain(|route| *route != current);
-        if routes.is_empty() || !self.is_refused() && self.works(current, fence).await {
+        if routes.is_empty() || !self.is_refused() && self.is_route_working(current, fence).await {
             return;
         }
-        let test = |route| async move { (route, self.works(route, fence).await) };
+        let test = |route| async move { (route, self.is_route_working(route, fence).await) };
         let mut tests: FuturesOrdered<_> = routes.into_iter().map(test).collect();
         while let Some((route, works)) = tests.next().await {
             if works {
@@ -184,7 +184,7 @@ impl<'a> Router<'a> {
         counts.iter().any(|count| count.load(Ordering::Relaxed) >= MAX_FAILURES)
     }
 
-    async fn works(&self, route: Option<AgentId>, fence: &DnsName) -> bool {
+    async fn is_route_working(&self, route: Option<AgentId>, fence: &DnsName) -> bool {
         let read = async {
             match self.send_via(route, Request::Lookup(vec![fence.clone()])).await {
                 // A hidden primary may refuse queries.

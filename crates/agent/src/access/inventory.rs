@@ -53,7 +53,7 @@ impl Reporter {
         let known = group.view().borrow().credentials.clone();
         let mut sightings = tls.sightings();
         sightings.retain(|one| !tls.rejects(one.certificate()));
-        let certificates = self.unrecorded(&sightings, &known, group.time());
+        let certificates = self.unrecorded_entries(&sightings, &known, group.time());
         // One agent decides, because their CA files differ during a rotation.
         let untrusted = if is_leader(group) { self.untrusted(&known) } else { Vec::new() };
         if certificates.is_empty() && untrusted.is_empty() {
@@ -68,7 +68,7 @@ impl Reporter {
     }
 
     /// Returns the entries that the inventory lacks, or has in an outdated form.
-    fn unrecorded(
+    fn unrecorded_entries(
         &mut self,
         sightings: &[Sighting],
         known: &Credentials,

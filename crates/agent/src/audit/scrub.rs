@@ -70,7 +70,7 @@ pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig, clock: Arc<dyn C
     agent.tasks.run("scrub", watch, |watch| async move {
         join4(
             watch.keep_scrubbing(),
-            watch.keep_indexing(),
+            watch.run_indexer(),
             watch.keep_compacting(),
             watch.keep_telling(),
         )
@@ -111,7 +111,7 @@ impl AuditScrubber {
         }
     }
 
-    async fn keep_indexing(&self) {
+    async fn run_indexer(&self) {
         let mut next: Option<u64> = None;
         loop {
             sleep(if next.is_some() { STEP_PAUSE } else { INDEX_INTERVAL }).await;

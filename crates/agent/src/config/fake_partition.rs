@@ -120,7 +120,7 @@ impl Prober for PartitionedNetwork {
     }
 
     fn probe(&self, spec: Arc<ProbeSpec>) -> BoxFuture<'_, Sample> {
-        match self.barred_probe(&spec) {
+        match self.probe_blocked_by_partition(&spec) {
             Some(timeout) => timeout,
             None => self.prober.probe(spec),
         }
@@ -131,7 +131,7 @@ impl Prober for PartitionedNetwork {
         spec: &'a ProbeSpec,
         why: Abstention,
     ) -> BoxFuture<'a, Sample> {
-        match self.barred_probe(spec) {
+        match self.probe_blocked_by_partition(spec) {
             Some(timeout) => timeout,
             None => self.prober.test_connection(spec, why),
         }
@@ -140,7 +140,7 @@ impl Prober for PartitionedNetwork {
 
 impl PartitionedNetwork {
     /// Returns a probe that times out, if the endpoint is behind the barrier.
-    fn barred_probe(&self, spec: &ProbeSpec) -> Option<BoxFuture<'static, Sample>> {
+    fn probe_blocked_by_partition(&self, spec: &ProbeSpec) -> Option<BoxFuture<'static, Sample>> {
         let port = spec.endpoint.port;
         if !matches!(spec.endpoint.address, Address::Ip(ip) if self.barrier.bars((ip, port).into()))
         {

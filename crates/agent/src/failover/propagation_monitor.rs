@@ -140,7 +140,7 @@ impl PropagationMonitor {
     }
 
     /// Returns the answers that this agent and `peers` get, and the peers that do not respond.
-    async fn look_with(
+    async fn collect_resolver_answers(
         &self,
         peers: Vec<AgentId>,
         lookup: &Lookup,
@@ -201,7 +201,7 @@ async fn ask(wanted: &Lookup, target: &Target) -> Result<Seen, LookupError> {
 impl Propagation for PropagationMonitor {
     async fn look(&self, lookup: Lookup, zone: &Zone) -> PropagationResults {
         let lookup = self.with_servers(lookup, zone).await;
-        self.look_with(self.peers.others(), &lookup, PEER_LIMIT).await
+        self.collect_resolver_answers(self.peers.others(), &lookup, PEER_LIMIT).await
     }
 }
 
@@ -212,7 +212,7 @@ impl PropagationSource for PropagationMonitor {
         // Waiting for an absent agent would count as propagation time.
         let (absent, present): (Vec<_>, _) =
             self.peers.others().into_iter().partition(|peer| self.peers.is_absent(*peer));
-        let mut results = self.look_with(present, &lookup, SAMPLE_LIMIT).await;
+        let mut results = self.collect_resolver_answers(present, &lookup, SAMPLE_LIMIT).await;
         results.silent.extend(absent.into_iter().map(|peer| self.name_of(peer)));
         results
     }

@@ -45,7 +45,7 @@ pub(crate) async fn listen(address: SocketAddr) {
     let mut has_warned = false;
     loop {
         match TcpListener::bind(address).await {
-            Ok(listener) => serve_on(listener).await,
+            Ok(listener) => serve_runbooks(listener).await,
             Err(error) if !has_warned => {
                 has_warned = true;
                 tracing::warn!(
@@ -61,7 +61,7 @@ pub(crate) async fn listen(address: SocketAddr) {
     }
 }
 
-async fn serve_on(listener: TcpListener) {
+async fn serve_runbooks(listener: TcpListener) {
     let cancel = CancellationToken::new();
     let _close_connections = cancel.clone().drop_guard();
     serve_routes(listener, Router::new().route(ROUTE, get(serve)), cancel).await;
@@ -112,7 +112,7 @@ mod tests {
     async fn the_runbook_listener_exposes_no_cluster_data() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
-        tokio::spawn(serve_on(listener));
+        tokio::spawn(serve_runbooks(listener));
         for (path, status) in
             [("/manual/runbooks/service-down.md", 200), ("/metrics", 404), ("/readyz", 404)]
         {

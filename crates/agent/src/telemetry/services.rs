@@ -32,7 +32,11 @@ const OF_SERVICES: [(&str, &str, Fill); 8] = [
         "Time of the last change to the DNS answer",
         changed,
     ),
-    ("holdfast_service_delivered", "1 if a DNS provider has the current answer", delivered),
+    (
+        "holdfast_service_delivered",
+        "1 if a DNS provider has the current answer",
+        write_delivery_status,
+    ),
     ("holdfast_service_provider_ttl_seconds", "TTL at a DNS provider", provider_ttl),
 ];
 /// The gauges that `metrics.endpoints` asks for.
@@ -167,7 +171,7 @@ fn changed(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     series.add(format_args!(""), status.selected_at.0 as f64 / 1000.0);
 }
 
-fn delivered(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+fn write_delivery_status(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     for it in &status.deliveries {
         series.add(format_args!(",provider=\"{}\"", it.provider), u8::from(it.is_delivered()));
     }

@@ -33,10 +33,10 @@ pub(super) async fn renew(
 ) -> Result<String, Refusal> {
     let (shown, subject) = shown
         .and_then(|shown| Subject::of(&shown).map(|subject| (shown, subject)))
-        .ok_or_else(|| refused("the request has no certificate that Holdfast issued"))?;
+        .ok_or_else(|| renewal_refusal("the request has no certificate that Holdfast issued"))?;
     let is_agent = subject.role == CertificateRole::Agent;
     if !is_agent && !shown.is_renewable_by_client() {
-        return Err(refused(
+        return Err(renewal_refusal(
             "personal certificates and those issued with --days alone cannot renew themselves",
         ));
     }
@@ -44,27 +44,29 @@ pub(super) async fn renew(
     let view = context.read(within).await?;
     let members = context.deps.agreement.overview().members;
     if !has_host(&subject, members.iter().map(|member| member.name.as_str())) {
-        return Err(refused(format!("the host of {} is not a member", shown.holder)));
+        return Err(renewal_refusal(format!("the host of {} is not a member", shown.holder)));
     }
     if view.credentials.revocation_list().covers(shown.id())
         || is_agent && view.credentials.blocks_renewal(&shown.holder, shown.ends)
     {
-        return Err(refused(format!("the certificate of {} is revoked", shown.holder)));
+        return Err(renewal_refusal(format!("the certificate of {} is revoked", shown.holder)));
     }
     let now = context.deps.clock.now();
     if is_agent {
-        return authority.certify(&subject, &shown.public_key, now, AGENT_DAYS).map_err(refused);
+        return authority
+            .certify(&subject, &shown.public_key, now, AGENT_DAYS)
+            .map_err(renewal_refusal);
     }
     // Older agents revoke by serial only, which would leave the renewed certificate valid.
     if view.answers.logic_version < CLIENT_RENEWAL {
-        return Err(refused(format!(
+        return Err(renewal_refusal(format!(
             "client certificate renewal requires cluster version {CLIENT_RENEWAL}"
         )));
     }
     let material = context.tls.as_ref().and_then(ServerTls::material);
     let bundle = material.as_ref().map(|material| material.authorities()).unwrap_or_default();
     let terms = client_terms(&shown, &authority, bundle, now)?;
-    authority.certify_on(&subject, &shown.public_key, now, terms).map_err(refused)
+    authority.certify_on(&subject, &shown.public_key, now, terms).map_err(renewal_refusal)
 }
 
 /// Returns a response with this agent's CAs, by which clients follow a rotation.
@@ -79,7 +81,7 @@ pub(super) fn trusted_authorities(context: &Context) -> pb::RenewCertificateResp
     }
 }
 
-fn refused(why: impl ToString) -> Refusal {
+fn renewal_refusal(why: impl ToString) -> Refusal {
     let next = "renew it on the host that has the CA key: holdfast ca renew FILE --dir DIR";
     Refusal::new(Code::FailedPrecondition, "NOT_RENEWABLE", why.to_string(), next)
 }
@@ -102,26 +104,30 @@ fn client_terms(
 ) -> Result<Terms, Refusal> {
     // A connection outlives the certificate of its handshake.
     if shown.ends < now {
-        return Err(refused("the certificate has expired"));
+        return Err(renewal_refusal("the certificate has expired"));
     }
-    let own = authority.facts().map_err(refused)?;
+    let own = authority.facts().map_err(renewal_refusal)?;
     let signer = bundle
         .iter()
         .filter(|one| {
             **one == own || one.is_authority_of(authority.cluster()) && one.precedes(&own, bundle)
         })
         .find(|one| shown.is_signed_by(one))
-        .ok_or_else(|| refused("this agent does not hold the key of the certificate's CA"))?;
+        .ok_or_else(|| {
+            renewal_refusal("this agent does not hold the key of the certificate's CA")
+        })?;
     let terms = Terms::of(shown);
     let ends_with_signer = shown.ends >= signer.ends;
     match (*signer == own, ends_with_signer) {
-        (true, true) => Err(refused("the CA expires soon; replace it with `holdfast ca rotate`")),
+        (true, true) => {
+            Err(renewal_refusal("the CA expires soon; replace it with `holdfast ca rotate`"))
+        }
         // Clients ask later than this, which leaves room for clock skew.
         (true, false) if now < shown.ends.before(terms.lifetime / 2) => {
-            Err(refused("more than half of the certificate's lifetime is left"))
+            Err(renewal_refusal("more than half of the certificate's lifetime is left"))
         }
         // The old CA cut it short, so its intended lifetime is unknown.
-        (false, true) => Terms::days(AGENT_DAYS).map_err(refused),
+        (false, true) => Terms::days(AGENT_DAYS).map_err(renewal_refusal),
         (_, false) => Ok(terms),
     }
 }

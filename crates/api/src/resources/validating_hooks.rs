@@ -120,7 +120,7 @@ pub(crate) async fn validate<T: Sync>(
     if hooks_for_kind(&view, proposed.kind()).is_empty() {
         return Ok(());
     }
-    let validation = Validation {
+    let validation = ValidationContext {
         context,
         actor: &call.caller.actor,
         note: &call.note,
@@ -132,7 +132,7 @@ pub(crate) async fn validate<T: Sync>(
 }
 
 /// The request whose declaration is validated.
-struct Validation<'a> {
+struct ValidationContext<'a> {
     context: &'a Context,
     actor: &'a Actor,
     note: &'a Note,
@@ -141,7 +141,7 @@ struct Validation<'a> {
     request_id: &'a str,
 }
 
-impl Validation<'_> {
+impl ValidationContext<'_> {
     async fn run(&self, proposed: ProposedChange<'_>) -> Result<(), Refusal> {
         let Self { context, actor, .. } = *self;
         // The hook may just have been removed through another agent.

@@ -83,7 +83,7 @@ impl<'a> Search<'a> {
         let block = part.start() / BLOCK_RECORDS;
         let mut summary = self.log.index().summary(block);
         if summary.is_none() {
-            self.charge_segment_read(block)?;
+            self.count_segment_read(block)?;
             if block < self.log.head().length / BLOCK_RECORDS {
                 summary = self.log.index().summarize(block);
             }
@@ -97,13 +97,13 @@ impl<'a> Search<'a> {
         }
         let strips = summary.strips_matching(self.filter);
         if strips != 0 {
-            self.charge_segment_read(block)?;
+            self.count_segment_read(block)?;
         }
         Some(strips)
     }
 
     /// Counts the segment of a block as read; `None` if that exceeds the limit.
-    fn charge_segment_read(&mut self, block: u64) -> Option<()> {
+    fn count_segment_read(&mut self, block: u64) -> Option<()> {
         self.segments.insert(block / SEGMENT_BLOCKS);
         (self.segments.len() <= MAX_SEGMENTS).then_some(())
     }

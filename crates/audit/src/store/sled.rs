@@ -92,13 +92,13 @@ impl SledStore {
         })
     }
 
-    fn packing(&self) -> Packing {
+    fn packing_mode(&self) -> Packing {
         if self.may_pack.load(Ordering::Relaxed) { Packing::Packed } else { Packing::Single }
     }
 
     /// Returns the keys of the database that holds a sequence number.
     #[cfg(test)]
-    pub(crate) fn keys_around(&self, sequence: u64) -> Vec<Vec<u8>> {
+    pub(crate) fn keys_in_same_database(&self, sequence: u64) -> Vec<Vec<u8>> {
         let database = self.opened().and_then(|opened| opened.database_of(sequence));
         let tree = database.expect("opens").tree();
         tree.iter().keys().map(|key| key.expect("reads").to_vec()).collect()
@@ -160,7 +160,7 @@ impl AuditStore for SledStore {
 
     fn write(&self, records: &BTreeMap<u64, Vec<u8>>, mark: &[u8]) -> Result<(), StoreError> {
         let opened = self.opened()?;
-        opened.insert(records, self.may_segment.load(Ordering::Relaxed), self.packing())?;
+        opened.insert(records, self.may_segment.load(Ordering::Relaxed), self.packing_mode())?;
         opened.root.set_mark(mark)
     }
 
@@ -187,7 +187,7 @@ impl AuditStore for SledStore {
     }
 
     fn compact(&self, after: u64) -> Option<u64> {
-        self.opened().ok()?.compact(after, self.packing())
+        self.opened().ok()?.compact(after, self.packing_mode())
     }
 
     fn reopen(&self) -> Result<(), StoreError> {

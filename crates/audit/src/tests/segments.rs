@@ -266,8 +266,8 @@ async fn records_share_values_only_from_version_19() {
     drop(written(&path, 19, chain(31)).await);
     assert_eq!(open(&path, 1).read(1..=31, usize::MAX).expect("reads"), chain(31));
     let store = SledStore::open(&path, 1 << 20).expect("opens");
-    assert_eq!(store.keys_around(8), Vec::from_iter(puts(8..16).into_values()));
-    assert_eq!([16, 24].map(|first| store.keys_around(first).len()), [4, 3]);
+    assert_eq!(store.keys_in_same_database(8), Vec::from_iter(puts(8..16).into_values()));
+    assert_eq!([16, 24].map(|first| store.keys_in_same_database(first).len()), [4, 3]);
 }
 
 #[test]

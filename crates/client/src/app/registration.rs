@@ -77,7 +77,8 @@ impl Holdfast {
         let (reply, response) = oneshot::channel();
         let service = endpoint.0.service.clone();
         self.spawn(&service, async move |client| {
-            let mut keeper = Keeper { client, request: endpoint.0, interval: Duration::ZERO };
+            let mut keeper =
+                RegistrationTask { client, request: endpoint.0, interval: Duration::ZERO };
             let outcome = keeper.register().await;
             let is_registered = outcome.is_ok();
             // A caller that has given up has closed `stop`, which deregisters the endpoint.
@@ -140,14 +141,14 @@ impl Drop for Registration {
 }
 
 /// The background task of a registration.
-struct Keeper {
+struct RegistrationTask {
     client: Client,
     request: pb::RegisterRequest,
     /// The time between keep-alives that the agent asks for.
     interval: Duration,
 }
 
-impl Keeper {
+impl RegistrationTask {
     async fn run(
         mut self,
         mut health_changes: mpsc::UnboundedReceiver<(bool, Reply)>,

@@ -6,7 +6,7 @@ use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{oneshot, watch};
 use tonic::{Response, Status, Streaming};
 
-use super::{Holdfast, RETRY_PAUSE, jittered, next_request, pause_after, stopped};
+use super::{Holdfast, RETRY_PAUSE, add_jitter, next_request, pause_after, stopped};
 use crate::failure::Failure;
 use crate::{Client, stubs};
 
@@ -83,7 +83,7 @@ impl Follower {
     }
 
     async fn reopen(&self) -> Streaming<ServiceState> {
-        let mut pause = jittered(RETRY_PAUSE);
+        let mut pause = add_jitter(RETRY_PAUSE);
         loop {
             tokio::time::sleep(pause).await;
             match self.open().await {

@@ -161,7 +161,7 @@ impl Client {
     }
 
     /// Remembers an agent that names region groups, so that their clients skip the dead ones before it.
-    pub(super) fn hear_from(&self, address: &str, metadata: &MetadataMap) {
+    pub(super) fn remember_responding_agent(&self, address: &str, metadata: &MetadataMap) {
         if metadata.contains_key(GROUPS_METADATA) {
             *self.aim.responder.lock() = Some(address.to_owned());
         }

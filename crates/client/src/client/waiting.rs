@@ -11,7 +11,7 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use super::{Answer, Client};
-use crate::app::{RETRY_PAUSE, jittered};
+use crate::app::{RETRY_PAUSE, add_jitter};
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::note;
@@ -115,7 +115,7 @@ impl Client {
                 open = Some(failure.clone());
             }
             let again = open.is_some() || self.was_answered() || !is_command;
-            let pause = if is_command { ROUND_PAUSE } else { jittered(RETRY_PAUSE) };
+            let pause = if is_command { ROUND_PAUSE } else { add_jitter(RETRY_PAUSE) };
             if !again || self.remaining() <= pause {
                 if is_command {
                     open = open.map(|open| open.instead(self.repeat_with_number()));

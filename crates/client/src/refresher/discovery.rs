@@ -31,7 +31,7 @@ const STALE_MEMBERS_ERROR: &str = "the agent has no quorum, or belongs to anothe
 
 /// The stored result of discovery.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-struct Known {
+struct StoredDiscovery {
     roster: Roster,
     /// The addresses of all members, reachable or not.
     listed: Vec<String>,
@@ -42,7 +42,7 @@ struct Known {
     probed_at_ms: u64,
 }
 
-impl Known {
+impl StoredDiscovery {
     fn is_from_member(&self, report: &Report) -> bool {
         let cluster = &self.roster.cluster;
         let is_ours = cluster.is_empty() || *cluster == report.cluster;
@@ -55,7 +55,7 @@ impl Known {
     }
 
     /// The addresses whose status a list of members leaves open: new ones, and unlisted ones.
-    fn in_doubt(&self, configured: &[String], listed: &[String]) -> Vec<String> {
+    fn addresses_to_verify(&self, configured: &[String], listed: &[String]) -> Vec<String> {
         let used = self.roster.addresses(configured);
         let new = listed.iter().filter(|one| !used.contains(one));
         new.chain(used.iter().filter(|one| !listed.contains(one))).cloned().collect()
@@ -119,7 +119,7 @@ fn fingerprints(connection: &Connection) -> Vec<String> {
 
 /// Follows the membership for one configuration.
 pub(super) struct Discovery {
-    known: Known,
+    known: StoredDiscovery,
     roster: Arc<SharedRoster>,
     store: Store,
     name: String,
@@ -136,7 +136,7 @@ impl Discovery {
         let cluster = material.and_then(|it| it.identity().cluster.clone()).unwrap_or_default();
         let name = document_name(MEMBERS, &format!("{cluster} {}", connection.members.join(",")));
         let stored = settings.store.read(&name).and_then(|text| serde_json::from_str(&text).ok());
-        let mut known: Known = stored.unwrap_or_default();
+        let mut known: StoredDiscovery = stored.unwrap_or_default();
         if !fingerprints(connection).iter().any(|one| known.authorities.contains(one)) {
             // With another CA, the cluster may have been created again, with a new log.
             known.position = (0, 0);
@@ -170,10 +170,13 @@ impl Discovery {
         let report = asked.await?.value;
         let configured = &client.connection().members;
         let listed = addresses(&report);
-        let in_doubt = self.known.in_doubt(configured, &listed);
+        let addresses_to_verify = self.known.addresses_to_verify(configured, &listed);
         let now = crate::now();
         let is_recent = now < Timestamp(self.known.probed_at_ms) + PROBES_LAST;
-        if round.is_first && listed == self.known.listed && (is_recent || in_doubt.is_empty()) {
+        if round.is_first
+            && listed == self.known.listed
+            && (is_recent || addresses_to_verify.is_empty())
+        {
             return Ok(());
         }
         round.found_change();
@@ -183,7 +186,8 @@ impl Discovery {
             client.within(INTERVAL / 2)
         };
         let probes =
-            join_all(in_doubt.into_iter().map(|address| probe(&client, address, limit))).await;
+            join_all(addresses_to_verify.into_iter().map(|address| probe(&client, address, limit)))
+                .await;
         let before = self.known.clone();
         if !self.known.adopt(configured, &report, &probes.into_iter().flatten().collect()) {
             client.pass_over();
@@ -224,9 +228,14 @@ mod tests {
     }
 
     /// Adopts a report while these addresses are reachable, and returns the addresses in use.
-    fn learn(known: &mut Known, configured: &str, report: &Report, reachable: &str) -> String {
+    fn learn(
+        known: &mut StoredDiscovery,
+        configured: &str,
+        report: &Report,
+        reachable: &str,
+    ) -> String {
         let configured = words(configured);
-        let mut asked = known.in_doubt(&configured, &addresses(report));
+        let mut asked = known.addresses_to_verify(&configured, &addresses(report));
         asked.retain(|one| words(reachable).contains(one));
         let probes = asked.into_iter().map(|one| (one, report.clone())).collect();
         assert!(known.is_current(report) && known.adopt(&configured, report, &probes));
@@ -235,7 +244,7 @@ mod tests {
 
     #[test]
     fn replaced_members_are_followed_and_configured_ones_stay_last() {
-        let known = &mut Known::default();
+        let known = &mut StoredDiscovery::default();
         assert_eq!(learn(known, "a", &report(1, "a b c"), "a b c"), "a b c");
         assert_eq!(learn(known, "a", &report(2, "a b c"), "a b"), "a b c", "c is only down");
         assert_eq!(learn(known, "a", &report(3, "c d e"), "c d"), "c d a");
@@ -244,7 +253,7 @@ mod tests {
 
     #[test]
     fn a_load_balancer_is_never_lost_and_hidden_members_are_not_used() {
-        let known = &mut Known::default();
+        let known = &mut StoredDiscovery::default();
         for (reachable, used) in [("lb", "lb"), ("lb a", "lb a"), ("a", "a lb"), ("lb", "lb a")] {
             assert_eq!(learn(known, "lb", &report(1, "a b"), reachable), used);
         }
@@ -252,7 +261,7 @@ mod tests {
 
     #[test]
     fn the_members_of_another_cluster_are_not_adopted() {
-        let known = &mut Known::default();
+        let known = &mut StoredDiscovery::default();
         let ours = report(50, "a b c");
         learn(known, "a", &ours, "a b c");
         for other in [

@@ -102,7 +102,7 @@ impl Relay {
         let work = async {
             while self.status.wait_for(is_deaf).await.is_ok() {
                 self.follow().await;
-                self.release_view().await;
+                self.release_outdated_view().await;
             }
         };
         stop.run_until_cancelled(work).await;
@@ -110,7 +110,7 @@ impl Relay {
 
     /// Frees the copy's last view once the replica has caught up with it, because it may share
     /// nothing with the replica's state. Returns early if the leader falls silent again.
-    async fn release_view(&self) {
+    async fn release_outdated_view(&self) {
         let place = |view: &View| (view.answers.generation, view.answers.index);
         let relayed = place(&self.views.borrow());
         let own = self.machine.view();

@@ -11,7 +11,7 @@ const MAX_PROBE_RESULTS: usize = 30;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Bars {
-    pub bars: Vec<Bar>,
+    pub bars: Vec<UptimeBar>,
     /// The strip in words.
     pub description: String,
     /// The share of the known time in which clients got an endpoint that was up; empty for probes.
@@ -20,7 +20,7 @@ pub(crate) struct Bars {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Bar {
+pub(crate) struct UptimeBar {
     pub class: &'static str,
     /// Of 20.
     pub height: u32,
@@ -31,12 +31,11 @@ pub(crate) struct Bar {
 impl Bars {
     /// Draws probe results with the newest on the right; `None` if there are none.
     pub(crate) fn from_probes(results: &[bool]) -> Option<Self> {
-        let mut bars = vec![Bar::new("absent", 4); MAX_PROBE_RESULTS.saturating_sub(results.len())];
-        bars.extend(
-            results
-                .iter()
-                .map(|passed| if *passed { Bar::new("up", 12) } else { Bar::new("down", 20) }),
-        );
+        let mut bars =
+            vec![UptimeBar::new("absent", 4); MAX_PROBE_RESULTS.saturating_sub(results.len())];
+        bars.extend(results.iter().map(|passed| {
+            if *passed { UptimeBar::new("up", 12) } else { UptimeBar::new("down", 20) }
+        }));
         let passed = results.iter().filter(|passed| **passed).count();
         let description = format!("{passed} of {} passed", results.len());
         (!results.is_empty()).then_some(Self {
@@ -52,9 +51,9 @@ impl Bars {
         let end = (now_ms / DAY_MS + 1) * DAY_MS;
         let start = end.saturating_sub(days * DAY_MS);
         let day = |at: u64| match uptime.days.iter().find(|day| day.day_at_ms == at) {
-            Some(lost) => Bar::of(lost),
-            None if at + DAY_MS <= uptime.since_ms => Bar::new("absent", 4),
-            None => Bar::new("up", 12),
+            Some(lost) => UptimeBar::of(lost),
+            None if at + DAY_MS <= uptime.since_ms => UptimeBar::new("absent", 4),
+            None => UptimeBar::new("up", 12),
         };
         let shown = uptime.days.iter().filter(|day| day.day_at_ms >= start);
         let down: u64 = shown.map(|day| u64::from(day.down_ms)).sum();
@@ -69,7 +68,7 @@ impl Bars {
     }
 }
 
-impl Bar {
+impl UptimeBar {
     fn new(class: &'static str, height: u32) -> Self {
         Self { class, height, outage: String::new() }
     }

@@ -74,7 +74,7 @@ impl BacklogCandidate {
         Self { services, ..self }
     }
 
-    pub(super) fn owned_by(self, owner: Option<String>) -> Self {
+    pub(super) fn with_owner(self, owner: Option<String>) -> Self {
         Self { owner, ..self }
     }
 }

@@ -131,7 +131,7 @@ pub(super) fn findings(inventory: &Inventory) -> Vec<BacklogCandidate> {
         let next =
             format!("holdfast incident followup done {} {}", open.incident.id, open.task.number);
         let candidate = BacklogCandidate::new(Kind::FollowUp, open.line(), &next);
-        found.push(candidate.with_services(services).owned_by(Some(open.task.owner.clone())));
+        found.push(candidate.with_services(services).with_owner(Some(open.task.owner.clone())));
     }
     let is_noisy = |counts: &AlertCounts| {
         counts.transient >= NOISY_ALERT_THRESHOLD && 2 * counts.transient >= counts.fired
@@ -196,6 +196,8 @@ fn sla_at_risk(budget: &pb::SloSummary, inventory: &Inventory) -> Option<Backlog
     let owner = slo.owner.clone();
     let next = format!("holdfast slo show {name}");
     Some(
-        BacklogCandidate::new(Kind::SlaBreach, text, &next).with_services(services).owned_by(owner),
+        BacklogCandidate::new(Kind::SlaBreach, text, &next)
+            .with_services(services)
+            .with_owner(owner),
     )
 }

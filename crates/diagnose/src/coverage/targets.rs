@@ -36,7 +36,7 @@ struct Objective<'a> {
 
 impl Objective<'_> {
     /// Returns the journey that the SLO measures, by its key or its label.
-    fn journey(&self) -> Option<&str> {
+    fn journey_name(&self) -> Option<&str> {
         let label = self.slo.labels.get(JOURNEY).map(String::as_str);
         self.slo.journey.as_ref().map(ResourceName::as_str).or(label)
     }
@@ -44,7 +44,7 @@ impl Objective<'_> {
     fn finding(&self, kind: Kind, text: String, next: &str) -> BacklogCandidate {
         let services = vec![self.slo.service.clone()];
         let owner = self.slo.owner.clone();
-        BacklogCandidate::new(kind, text, next).with_services(services).owned_by(owner)
+        BacklogCandidate::new(kind, text, next).with_services(services).with_owner(owner)
     }
 
     /// Whether this SLO is missed before the SLA is.
@@ -53,7 +53,7 @@ impl Objective<'_> {
         let other = sla.slo;
         !own.labels.contains_key(SLA)
             && own.indicator == other.indicator
-            && self.journey() == sla.journey()
+            && self.journey_name() == sla.journey_name()
             && own.threshold <= other.threshold
             && (self.target > sla.target
                 || self.target == sla.target && own.threshold < other.threshold)
@@ -88,7 +88,7 @@ impl<'a> Graph<'a> {
     /// Returns the highest availability that a service promises for itself.
     fn highest_target(&self, service: &ServiceId) -> Option<Percent> {
         let own = self.objectives.get(service)?.iter().filter(|objective| {
-            objective.slo.indicator != Indicator::Latency && objective.journey().is_none()
+            objective.slo.indicator != Indicator::Latency && objective.journey_name().is_none()
         });
         own.map(|objective| objective.target).max()
     }
@@ -158,7 +158,7 @@ impl<'a> Graph<'a> {
     fn check_journey_target(&self, objective: &Objective<'a>) -> Option<BacklogCandidate> {
         let name = objective.name;
         let target = objective.target;
-        let wanted = objective.journey()?;
+        let wanted = objective.journey_name()?;
         let Some((_, journey)) = objective.journeys?.iter().find(|(id, _)| id.as_str() == wanted)
         else {
             let text = format!("SLO {name} names journey {wanted}, which does not exist");

@@ -38,12 +38,14 @@ pub(super) async fn check(facts: &Facts, cluster: &pb::GetClusterResponse) -> Ve
     }
 }
 
-fn site(pool: &Pool) -> &str {
+fn site_name(pool: &Pool) -> &str {
     pool.region.as_ref().map_or(pool.name.as_str(), RegionName::as_str)
 }
 
 /// Returns what the loss of each site would need.
-fn site_losses(services: &[pb::ServiceEntry]) -> Result<BTreeMap<String, SiteLoss>, DecodeError> {
+fn impact_by_lost_site(
+    services: &[pb::ServiceEntry],
+) -> Result<BTreeMap<String, SiteLoss>, DecodeError> {
     let mut losses = BTreeMap::<String, SiteLoss>::new();
     let mut endpoints = 0;
     for entry in services {
@@ -52,9 +54,9 @@ fn site_losses(services: &[pb::ServiceEntry]) -> Result<BTreeMap<String, SiteLos
         let spec = Service::from_proto(spec)?;
         let active = selection.active.as_deref();
         let active = spec.pools.iter().find(|pool| Some(pool.name.as_str()) == active);
-        for lost in spec.pools.iter().map(site).collect::<BTreeSet<_>>() {
+        for lost in spec.pools.iter().map(site_name).collect::<BTreeSet<_>>() {
             let loss = losses.entry(lost.to_owned()).or_default();
-            loss.add(&spec, active, |pool, _| site(pool) == lost);
+            loss.add(&spec, active, |pool, _| site_name(pool) == lost);
         }
         endpoints += spec.endpoints().count();
     }
@@ -66,7 +68,7 @@ fn site_losses(services: &[pb::ServiceEntry]) -> Result<BTreeMap<String, SiteLos
 }
 
 fn findings(settings: &Settings, version: u32, services: &[pb::ServiceEntry]) -> Vec<Finding> {
-    let losses = match site_losses(services) {
+    let losses = match impact_by_lost_site(services) {
         Ok(losses) => losses,
         Err(error) => return vec![Finding::skipped(CHECK, &error.to_string())],
     };

@@ -8,7 +8,7 @@ use holdfast_types::id::EndpointName;
 use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
 use holdfast_types::time::Timestamp;
 
-use super::gates::Motive;
+use super::gates::ChangeMotive;
 use super::{Draft, Memory, Pipeline};
 use crate::decision::{Basis, Selection};
 use crate::quorum::Verdict;
@@ -74,7 +74,7 @@ impl<'a> Pipeline<'a> {
     /// If that is held, the failed endpoints still leave as far as the pool and the limits allow.
     fn fail_over(&self, draft: &mut Draft<'a>) {
         let next = self.without_failures(&draft.memory, |next| self.with_replacements(next));
-        self.propose(draft, next, Motive::Failure);
+        self.propose(draft, next, ChangeMotive::Failure);
         if draft.blocked.is_none() {
             return;
         }
@@ -84,10 +84,10 @@ impl<'a> Pipeline<'a> {
         if answer.basis == Basis::AllDown || draft.answer.changes_pool(&answer) {
             return;
         }
-        self.propose(draft, next, Motive::Failure);
+        self.propose(draft, next, ChangeMotive::Failure);
         let affordable = self.affordable_removals(&draft.answer);
         let next = draft.memory.with(Admission::Out, |name| affordable.contains(name));
-        self.propose(draft, staying(next), Motive::Failure);
+        self.propose(draft, staying(next), ChangeMotive::Failure);
     }
 
     /// Removes fresh failures. Stale ones leave with them, if something better remains.
@@ -173,9 +173,9 @@ impl<'a> Pipeline<'a> {
             next = self.with_live_home(next);
         }
         let motive = match draft.memory.admission_of(endpoint) {
-            Admission::New => Motive::FirstVerdict,
-            _ if ends_outage => Motive::EndOfOutage,
-            _ => Motive::Recovery { pool, endpoint },
+            Admission::New => ChangeMotive::FirstVerdict,
+            _ if ends_outage => ChangeMotive::EndOfOutage,
+            _ => ChangeMotive::Recovery { pool, endpoint },
         };
         self.propose(draft, next, motive);
     }
@@ -196,8 +196,8 @@ impl<'a> Pipeline<'a> {
             next.home = Some(pool);
         }
         let motive = match is_outage {
-            true => Motive::EndOfOutage,
-            false => Motive::Failback { pool, up_since: self.up_since(pool, &next) },
+            true => ChangeMotive::EndOfOutage,
+            false => ChangeMotive::Failback { pool, up_since: self.up_since(pool, &next) },
         };
         self.propose(draft, next, motive);
     }

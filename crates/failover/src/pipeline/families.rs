@@ -13,7 +13,7 @@ use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool, Service};
 use holdfast_types::time::Timestamp;
 
-use super::gates::Motive;
+use super::gates::ChangeMotive;
 use super::health::has_min_up;
 use super::shape::{Member, members};
 use super::{Draft, Memory, Pipeline};
@@ -51,7 +51,8 @@ impl<'a> Pipeline<'a> {
         };
         let (served, basis) = match (memory.family_pool, family) {
             (Some(pool), _) => {
-                let served: Vec<Served> = self.usable_in(pool, family, memory).map(serve).collect();
+                let served: Vec<Served> =
+                    self.usable_endpoints_in_pool(pool, family, memory).map(serve).collect();
                 let is_forced = served.iter().any(|it| self.health(&it.endpoint).forced.is_some());
                 (served, if is_forced { Basis::Ordered } else { Basis::Healthy })
             }
@@ -91,7 +92,7 @@ impl<'a> Pipeline<'a> {
             && let up_since @ Some(_) = self.family_up_since(pool, answer.family, &draft.memory)
         {
             let next = Memory { family_pool: Some(pool), ..draft.memory.clone() };
-            self.propose(draft, next, Motive::Failback { pool, up_since });
+            self.propose(draft, next, ChangeMotive::Failback { pool, up_since });
         }
     }
 
@@ -160,7 +161,9 @@ impl<'a> Pipeline<'a> {
     fn best_for(&self, family: AddressFamily, memory: &Memory<'a>) -> Option<&'a Pool> {
         let can_serve = |it: &Endpoint| self.is_usable(it, memory) && !self.has_failed(&it.name);
         self.standbys()
-            .filter(|pool| self.members_of(pool, family).any(|(_, endpoint)| can_serve(endpoint)))
+            .filter(|pool| {
+                self.endpoints_in_family(pool, family).any(|(_, endpoint)| can_serve(endpoint))
+            })
             .min_by_key(|pool| {
                 (self.family_up_since(pool, family, memory).is_none(), !has_min_up(pool, can_serve))
             })
@@ -172,7 +175,7 @@ impl<'a> Pipeline<'a> {
         family: AddressFamily,
         memory: &Memory<'a>,
     ) -> Option<Timestamp> {
-        let usable = self.usable_in(pool, family, memory);
+        let usable = self.usable_endpoints_in_pool(pool, family, memory);
         usable.filter_map(|(_, endpoint)| self.health(&endpoint.name).up_since).min()
     }
 
@@ -183,7 +186,9 @@ impl<'a> Pipeline<'a> {
         main.basis == Basis::AllDown
             && main.active == previous.active
             && previous.separate(Ipv4).is_some_and(|answer| answer.pool.is_some())
-            && memory.serving.is_some_and(|pool| self.members_of(pool, Ipv6).next().is_some())
+            && memory
+                .serving
+                .is_some_and(|pool| self.endpoints_in_family(pool, Ipv6).next().is_some())
             && memory.family_pool.is_some_and(|pool| self.can_answer(pool, Ipv4, memory))
     }
 
@@ -304,7 +309,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns a pool's endpoints of a family; none while another pool is pinned.
-    fn members_of(
+    fn endpoints_in_family(
         &self,
         pool: &'a Pool,
         family: AddressFamily,
@@ -314,19 +319,20 @@ impl<'a> Pipeline<'a> {
     }
 
     fn all_members(&self, family: AddressFamily) -> impl Iterator<Item = Member<'a>> {
-        self.pools.iter().flat_map(move |pool| self.members_of(pool, family))
+        self.pools.iter().flat_map(move |pool| self.endpoints_in_family(pool, family))
     }
 
-    fn usable_in(
+    fn usable_endpoints_in_pool(
         &self,
         pool: &'a Pool,
         family: AddressFamily,
         memory: &Memory<'a>,
     ) -> impl Iterator<Item = Member<'a>> {
-        self.members_of(pool, family).filter(|(_, endpoint)| self.is_usable(endpoint, memory))
+        self.endpoints_in_family(pool, family)
+            .filter(|(_, endpoint)| self.is_usable(endpoint, memory))
     }
 
     fn can_answer(&self, pool: &'a Pool, family: AddressFamily, memory: &Memory<'a>) -> bool {
-        self.usable_in(pool, family, memory).next().is_some()
+        self.usable_endpoints_in_pool(pool, family, memory).next().is_some()
     }
 }

@@ -47,12 +47,12 @@ const GATES: [(Gate, &[Kind]); 12] = [
 ];
 
 /// Returns why it is closed, and when it opens if it does so by itself.
-type Gate = fn(&Pipeline<'_>, &Change<'_>) -> Closed;
-type Closed = Option<(BlockReason, Option<Timestamp>)>;
+type Gate = fn(&Pipeline<'_>, &Change<'_>) -> GateBlock;
+type GateBlock = Option<(BlockReason, Option<Timestamp>)>;
 
 /// Why a change is proposed.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Motive<'a> {
+pub(super) enum ChangeMotive<'a> {
     /// Something is down.
     Failure,
     /// A new endpoint is up.
@@ -73,7 +73,7 @@ struct Change<'a> {
     to: &'a Selection,
     /// The memory before the change.
     memory: &'a Memory<'a>,
-    motive: Motive<'a>,
+    motive: ChangeMotive<'a>,
     kind: Kind,
     /// `true` if it leaves a failed pool, and the cluster's budget does not count that.
     is_exempt: bool,
@@ -81,11 +81,16 @@ struct Change<'a> {
 
 impl<'a> Pipeline<'a> {
     /// Adopts a change of the memory, or records the gate that holds it.
-    pub(super) fn propose(&self, draft: &mut Draft<'a>, next: Memory<'a>, motive: Motive<'a>) {
+    pub(super) fn propose(
+        &self,
+        draft: &mut Draft<'a>,
+        next: Memory<'a>,
+        motive: ChangeMotive<'a>,
+    ) {
         let Some((next, to)) = self.adopt_if_invisible(draft, next) else { return };
         let from = &draft.answer;
         let cause = self.cause_of(draft, &to, motive);
-        let kind = self.kind_of(from, &to, motive);
+        let kind = self.classify_change(from, &to, motive);
         let is_exempt = self.inputs.limits.exempts_outages
             && cause == Some(Cause::Failed)
             && from.changes_pool(&to);
@@ -128,7 +133,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the kind of a change; the first arm that matches counts.
-    fn kind_of(&self, from: &Selection, to: &Selection, motive: Motive<'_>) -> Kind {
+    fn classify_change(&self, from: &Selection, to: &Selection, motive: ChangeMotive<'_>) -> Kind {
         let is_move = from.changes_pool(to);
         let is_unfit =
             |it: &Served| self.has_failed(&it.endpoint) || self.health(&it.endpoint).drained;
@@ -138,13 +143,13 @@ impl<'a> Pipeline<'a> {
                 || destination.is_some_and(|pool| self.is_preferred(pool, Precedence::Failover))
         };
         match motive {
-            Motive::FirstVerdict => NewEndpoint,
-            Motive::Load => WithinPool,
+            ChangeMotive::FirstVerdict => NewEndpoint,
+            ChangeMotive::Load => WithinPool,
             _ if is_move && is_urgent() => Failover,
-            Motive::Failback { .. } => Failback,
+            ChangeMotive::Failback { .. } => Failback,
             _ if !is_move => WithinPool,
-            Motive::Recovery { .. } => Failback,
-            Motive::Failure | Motive::EndOfOutage => BelowMinUp,
+            ChangeMotive::Recovery { .. } => Failback,
+            ChangeMotive::Failure | ChangeMotive::EndOfOutage => BelowMinUp,
         }
     }
 
@@ -153,7 +158,7 @@ impl<'a> Pipeline<'a> {
             || self.records(IntentEffect::HoldAll).next().is_some()
     }
 
-    fn closed_until(&self, reason: BlockReason, until: Timestamp) -> Closed {
+    fn closed_until(&self, reason: BlockReason, until: Timestamp) -> GateBlock {
         (self.inputs.now < until).then_some((reason, Some(until)))
     }
 
@@ -210,23 +215,24 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn observe_mode(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
+fn observe_mode(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let is_observed = pipeline.inputs.spec.failover.mode == Mode::Observe;
     is_observed.then_some((BlockReason::ObserveMode, None))
 }
 
-fn pause(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
+fn pause(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let until = pipeline.records(IntentEffect::HoldAll).map(|record| record.expiry).max()?;
     Some((BlockReason::Paused, until))
 }
 
-fn manual_failback(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
+fn manual_failback(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let is_manual = pipeline.inputs.spec.failover.failback == spec::Failback::Manual;
     is_manual.then_some((BlockReason::ManualFailback, None))
 }
 
-fn maintenance_window(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
-    let (Motive::Recovery { pool, .. } | Motive::Failback { pool, .. }) = change.motive else {
+fn maintenance_window(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+    let (ChangeMotive::Recovery { pool, .. } | ChangeMotive::Failback { pool, .. }) = change.motive
+    else {
         return None;
     };
     let holds = pipeline.records(IntentEffect::HoldFailback);
@@ -235,10 +241,10 @@ fn maintenance_window(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
 }
 
 /// The destination must have been up for `hold_down`.
-fn hold_down(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
+fn hold_down(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let up_since = match change.motive {
-        Motive::Recovery { endpoint, .. } => pipeline.health(&endpoint.name).up_since,
-        Motive::Failback { up_since, .. } => up_since,
+        ChangeMotive::Recovery { endpoint, .. } => pipeline.health(&endpoint.name).up_since,
+        ChangeMotive::Failback { up_since, .. } => up_since,
         _ => return None,
     };
     let until = up_since.unwrap_or(pipeline.inputs.now) + pipeline.inputs.spec.failover.hold_down;
@@ -246,12 +252,12 @@ fn hold_down(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
 }
 
 /// The last automatic move must be `cooldown` ago.
-fn cooldown(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
+fn cooldown(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let last_move = *pipeline.inputs.previous.moves.last()?;
     pipeline.closed_until(BlockReason::Cooldown, last_move + pipeline.inputs.spec.failover.cooldown)
 }
 
-fn warm_up(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
+fn warm_up(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     pipeline.closed_until(BlockReason::WarmUp, pipeline.inputs.limits.warm_up_until)
 }
 
@@ -259,8 +265,8 @@ fn warm_up(pipeline: &Pipeline<'_>, _: &Change<'_>) -> Closed {
 ///
 /// Its peers are the endpoints of its pool with its address families. Where all pools serve, an
 /// endpoint that is alone in its pool is counted with the other pools, or it would never wait.
-fn flap_damping(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
-    let Motive::Recovery { pool, endpoint } = change.motive else { return None };
+fn flap_damping(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+    let ChangeMotive::Recovery { pool, endpoint } = change.motive else { return None };
     let until = pipeline.damped_until(endpoint)?;
     let spec = pipeline.inputs.spec;
     let counts_all_pools = spec.policy != Policy::Failover && pool.endpoints.len() == 1;
@@ -285,7 +291,7 @@ fn flap_damping(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
 }
 
 /// The service may move `max_moves` times per window. A failback leaves room for the next failover.
-fn service_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
+fn service_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let rules = &pipeline.inputs.spec.failover;
     let reserved = usize::from(change.kind == Failback);
     let allowed = usize::from(rules.max_moves).saturating_sub(reserved).max(1);
@@ -293,14 +299,14 @@ fn service_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
     pipeline.closed_until(BlockReason::ServiceBudget, oldest_counted + rules.window)
 }
 
-fn cluster_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
+fn cluster_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let until = pipeline.inputs.limits.budget_full_until?;
     (!change.is_exempt).then_some((BlockReason::GroupBudget, Some(until)))
 }
 
 /// Any change of pool can need an operator: for the mode, a plan, a safety rule, another region or
 /// a lack of headroom.
-fn approval(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
+fn approval(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let Change { from, to, .. } = change;
     let limits = &pipeline.inputs.limits;
     let [source, destination] = from.pool_move(to)?;
@@ -322,7 +328,7 @@ fn approval(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
 }
 
 /// The removal budget and the panic threshold keep failed endpoints beside ones that work.
-fn removal_limit(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Closed {
+fn removal_limit(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let room = pipeline.inputs.limits.removals?;
     let is_held = pipeline.counted_removals(change.from, change.to) > 0
         && change.from.served.iter().any(|served| !pipeline.has_failed(&served.endpoint))

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use holdfast_types::id::EndpointName;
 use holdfast_types::spec::{AddressFamily, Endpoint, Pool, WithoutHeadroom};
 
-use super::gates::Motive;
+use super::gates::ChangeMotive;
 use super::shape::members;
 use super::{Draft, Memory, Pipeline};
 use crate::capacity::{self, FULL};
@@ -81,7 +81,7 @@ impl<'a> Pipeline<'a> {
         next.lowered = limits.collect();
         let reported = self.inputs.capacities.iter().filter(|_| self.spills());
         next.spill_capacities = reported.map(|(pool, it)| (pool.clone(), it.percent)).collect();
-        self.propose(draft, next, Motive::Load);
+        self.propose(draft, next, ChangeMotive::Load);
     }
 
     /// Returns `true` if a pool cannot carry the traffic, and the service then wants an approval.

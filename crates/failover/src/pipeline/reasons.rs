@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 
 use holdfast_types::spec::Pool;
 
-use super::gates::Motive;
+use super::gates::ChangeMotive;
 use super::{Draft, Memory, Pipeline, pin_in_force};
 use crate::decision::{Basis, Cause, Selection, Served, Standing, Step};
 use crate::intent::IntentOwner;
@@ -17,7 +17,7 @@ impl<'a> Pipeline<'a> {
         &self,
         draft: &Draft<'a>,
         to: &Selection,
-        motive: Motive<'_>,
+        motive: ChangeMotive<'_>,
     ) -> Option<Cause> {
         let from = &draft.answer;
         let is_down = |served: &Served| self.health(&served.endpoint).judged == Verdict::Down;
@@ -28,11 +28,11 @@ impl<'a> Pipeline<'a> {
             && from.left_by(to).next().is_some()
             && from.left_by(to).all(|served| self.has_failed(&served.endpoint));
         match motive {
-            Motive::FirstVerdict => Some(Cause::Judged),
-            Motive::Load => None,
-            Motive::Failure if served_a_failure => Some(Cause::Failed),
-            Motive::Failure if draft.is_overridden => None,
-            Motive::Failure if self.was_ipv6_held() => Some(Cause::Failed),
+            ChangeMotive::FirstVerdict => Some(Cause::Judged),
+            ChangeMotive::Load => None,
+            ChangeMotive::Failure if served_a_failure => Some(Cause::Failed),
+            ChangeMotive::Failure if draft.is_overridden => None,
+            ChangeMotive::Failure if self.was_ipv6_held() => Some(Cause::Failed),
             _ if leaves_only_failures => Some(Cause::Failed),
             _ => Some(Cause::Recovered),
         }

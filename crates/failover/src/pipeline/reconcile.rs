@@ -19,7 +19,7 @@ impl<'a> Pipeline<'a> {
     /// Returns the answer that overrides and edits give, before any new verdict changes it.
     pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
         let previous = self.inputs.previous.answer;
-        let mut memory = self.without_unserved_failures(&self.recall(), previous);
+        let mut memory = self.without_unserved_failures(&self.carry_over_memory(), previous);
         memory.stays_below_min_up = self.was_below_min_up() && !self.is_redirected(&memory);
         if self.inputs.spec.policy == Policy::Failover {
             memory.home = self.home_pool(&memory);
@@ -43,7 +43,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the previous memory for the declared endpoints, without a home pool.
-    fn recall(&self) -> Memory<'a> {
+    fn carry_over_memory(&self) -> Memory<'a> {
         let Previous { memory: stored, answer, .. } = self.inputs.previous;
         let is_replaced = self.is_replaced();
         let admissions = self.inputs.spec.endpoints().map(|(_, endpoint)| {

@@ -9,12 +9,12 @@ use holdfast_types::spec::{Mode, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::selector::Selector;
-use super::{ActiveBrake, MoveScope};
+use super::{BlockWithExpiry, MoveScope};
 use crate::decision::{Basis, BlockReason, Selection, Served};
 
 impl Selector<'_> {
     /// Checks the brakes that operators set: observe mode and pause.
-    pub(super) fn operator_brake(&self) -> Option<ActiveBrake> {
+    pub(super) fn blocked_by_operator(&self) -> Option<BlockWithExpiry> {
         if self.inputs.spec.failover.mode == Mode::Observe {
             return Some((BlockReason::ObserveMode, None));
         }
@@ -26,9 +26,13 @@ impl Selector<'_> {
     ///
     /// Budgets count only moves between pools, and the service's budget never keeps clients on a
     /// dead one.
-    pub(super) fn departure_gate(&self, scope: MoveScope, reserve: usize) -> Option<ActiveBrake> {
+    pub(super) fn departure_gate(
+        &self,
+        scope: MoveScope,
+        reserve: usize,
+    ) -> Option<BlockWithExpiry> {
         let brakes = &self.inputs.brakes;
-        if let Some(held) = self.operator_brake() {
+        if let Some(held) = self.blocked_by_operator() {
             return Some(held);
         }
         if brakes.at < brakes.warm_up_until {
@@ -46,7 +50,11 @@ impl Selector<'_> {
     }
 
     /// Checks the brakes that an approval lifts, unless this very move is approved.
-    pub(super) fn approval_gate(&self, from: &Selection, to: &Selection) -> Option<ActiveBrake> {
+    pub(super) fn approval_gate(
+        &self,
+        from: &Selection,
+        to: &Selection,
+    ) -> Option<BlockWithExpiry> {
         let guide = &self.inputs.guide;
         // Unlike `move_scope`, this also counts the move after an outage.
         if from.pool_move(to).is_none()
@@ -58,14 +66,14 @@ impl Selector<'_> {
     }
 
     /// Checks that a move stays in its region, if the service asks for that.
-    fn region_gate(&self, from: &Selection, to: &Selection) -> Option<ActiveBrake> {
+    fn region_gate(&self, from: &Selection, to: &Selection) -> Option<BlockWithExpiry> {
         // An address family may always return to the serving pool.
         let [from, to] = from.pool_move(to).filter(|[_, to]| *to != from.active.as_ref())?;
         self.inputs.spec.forbids_move(from, to).then_some((BlockReason::CrossRegion, None))
     }
 
     /// Checks the group's brakes on removals, for a step of this decision.
-    pub(super) fn removal_gate(&self, from: &Selection, to: &Selection) -> Option<ActiveBrake> {
+    pub(super) fn removal_gate(&self, from: &Selection, to: &Selection) -> Option<BlockWithExpiry> {
         let room = self.inputs.guide.room?;
         let is_exempt = self.count_removed(from, to) == 0
             || from.served.iter().all(|entry| self.has_failed(entry))
@@ -92,7 +100,7 @@ impl Selector<'_> {
     }
 
     /// Checks the brakes for an endpoint that returns to the answer of its own pool.
-    pub(super) fn readmission_gate(&self, name: &EndpointName) -> Option<ActiveBrake> {
+    pub(super) fn readmission_gate(&self, name: &EndpointName) -> Option<BlockWithExpiry> {
         let hold_down = self.inputs.spec.failover.hold_down;
         let at = self.inputs.brakes.at;
         let hold_down_end = self.health(name).up_since.unwrap_or(at) + hold_down;
@@ -106,16 +114,16 @@ impl Selector<'_> {
     }
 
     /// Checks the maintenance windows that hold returns to a pool back.
-    pub(super) fn maintenance_gate(&self, pool: &Pool) -> Option<ActiveBrake> {
+    pub(super) fn maintenance_gate(&self, pool: &Pool) -> Option<BlockWithExpiry> {
         let until = self.inputs.brakes.held_pools.get(&pool.name).copied()?;
         Some((BlockReason::Maintenance, Some(until)))
     }
 
     /// Checks the brakes for a move to something that has been up since `up_since`.
-    pub(super) fn return_gate(&self, up_since: Option<Timestamp>) -> Option<ActiveBrake> {
+    pub(super) fn return_gate(&self, up_since: Option<Timestamp>) -> Option<BlockWithExpiry> {
         let rules = &self.inputs.spec.failover;
         let at = self.inputs.brakes.at;
-        if let Some(held) = self.operator_brake() {
+        if let Some(held) = self.blocked_by_operator() {
             return Some(held);
         }
         let hold_down_end = up_since.unwrap_or(at) + rules.hold_down;

@@ -10,7 +10,7 @@ use holdfast_types::spec::{AddressFamily, Endpoint, Pool, WithoutHeadroom};
 
 use super::selector::{HealthView, Selector};
 use super::shares::distribute_traffic_share;
-use super::{ActiveBrake, Automatic, DraftDecision, MoveScope, serve};
+use super::{Automatic, BlockWithExpiry, DraftDecision, MoveScope, serve};
 use crate::capacity::{self, FULL};
 use crate::decision::{Basis, BlockReason, Cause, EndpointHealth, Selection, Served, Standing};
 
@@ -75,7 +75,11 @@ impl Selector<'_> {
     ///
     /// An overloaded pool is better than SERVFAIL, so nothing holds the end of that. An address
     /// family may always return to the serving pool.
-    pub(super) fn capacity_gate(&self, from: &Selection, to: &Selection) -> Option<ActiveBrake> {
+    pub(super) fn capacity_gate(
+        &self,
+        from: &Selection,
+        to: &Selection,
+    ) -> Option<BlockWithExpiry> {
         let [_, next] = from.pool_move(to).filter(|[_, next]| *next != from.active.as_ref())?;
         let ipv4 = from.separate(AddressFamily::Ipv4).filter(|_| from.active == to.active);
         let is_refused = from.refused || ipv4.is_some_and(|answer| answer.endpoints.is_empty());
@@ -108,7 +112,7 @@ impl Selector<'_> {
         if selection.basis == Basis::AllDown {
             return selection;
         }
-        match self.served_with_spillover(&selection, automatic) {
+        match self.endpoints_with_spillover(&selection, automatic) {
             Some(served) => Selection { served, basis: Basis::Spill, ..selection },
             None => {
                 lower_weights(&mut selection.served, automatic);
@@ -120,7 +124,7 @@ impl Selector<'_> {
     /// Returns the endpoints with their shares, if the serving pool is short and others can help.
     ///
     /// Only pools of a later rank help, so a spill never anticipates a failback.
-    fn served_with_spillover(
+    fn endpoints_with_spillover(
         &self,
         selection: &Selection,
         automatic: &Automatic,

@@ -307,7 +307,7 @@ enum MoveScope {
 }
 
 /// A brake, and the time at which it ends by itself, if it does.
-type ActiveBrake = (BlockReason, Option<Timestamp>);
+type BlockWithExpiry = (BlockReason, Option<Timestamp>);
 
 impl Selector<'_> {
     /// Adopts `next` if no brake blocks it or clients cannot see it; otherwise records the blocked
@@ -319,7 +319,7 @@ impl Selector<'_> {
         draft: &mut DraftDecision,
         next: Automatic,
         cause: impl Into<Option<Cause>>,
-        gate: impl FnOnce(MoveScope) -> Option<ActiveBrake>,
+        gate: impl FnOnce(MoveScope) -> Option<BlockWithExpiry>,
     ) {
         let Some((next, wanted)) = self.adopt_if_answer_unchanged(draft, next) else { return };
         let scope = self.move_scope(&draft.selection, &wanted);

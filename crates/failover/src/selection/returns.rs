@@ -15,7 +15,7 @@ use holdfast_types::spec::{Endpoint, Failback, Policy, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::selector::{HealthView, Selector};
-use super::{ActiveBrake, Admission, DraftDecision, MoveScope};
+use super::{Admission, BlockWithExpiry, DraftDecision, MoveScope};
 use crate::decision::{Basis, BlockReason, Cause, Standing};
 use crate::quorum::Verdict;
 
@@ -91,7 +91,7 @@ impl Selector<'_> {
         }
         let since = self.health(&endpoint.name).up_since;
         if admission == Some(Admission::New) {
-            self.try_change(draft, next, Cause::Judged, |_| self.operator_brake());
+            self.try_change(draft, next, Cause::Judged, |_| self.blocked_by_operator());
         } else if is_rescue {
             self.try_change(draft, next, Cause::Recovered, |scope| self.departure_gate(scope, 0));
         } else {
@@ -176,10 +176,10 @@ impl Selector<'_> {
     }
 
     /// Checks the brakes for a return to a better pool that has been up since then.
-    fn failback_gate(&self, pool: &Pool, since: Option<Timestamp>) -> Option<ActiveBrake> {
+    fn failback_gate(&self, pool: &Pool, since: Option<Timestamp>) -> Option<BlockWithExpiry> {
         let is_manual = self.inputs.spec.failover.failback == Failback::Manual;
         let held =
-            self.operator_brake().or(is_manual.then_some((BlockReason::ManualFailback, None)));
+            self.blocked_by_operator().or(is_manual.then_some((BlockReason::ManualFailback, None)));
         held.or_else(|| self.maintenance_gate(pool)).or_else(|| self.return_gate(since))
     }
 

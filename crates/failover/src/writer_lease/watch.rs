@@ -61,7 +61,11 @@ impl Seen {
 }
 
 /// Returns those who may still act under a withdrawn grant.
-fn awaited(id: &ServiceId, grant: &Authorization, withdrawal: &Withdrawal) -> Vec<LeaseHolder> {
+fn remaining_holders(
+    id: &ServiceId,
+    grant: &Authorization,
+    withdrawal: &Withdrawal,
+) -> Vec<LeaseHolder> {
     let mut holders: Vec<_> = withdrawal.agents.iter().copied().map(LeaseHolder::Agent).collect();
     if withdrawal.restored || withdrawal.endpoint && !grant.guarded {
         // An expiry marks the fence or the operator as overdue, so these get a whole lease.
@@ -105,7 +109,10 @@ impl LeaseWatch {
                 epoch,
                 wait: over_after(new.lease),
                 since,
-                renewed: awaited(id, new, withdrawal).into_iter().map(with_time).collect(),
+                renewed: remaining_holders(id, new, withdrawal)
+                    .into_iter()
+                    .map(with_time)
+                    .collect(),
                 lacks_renewals: same.map_or(was_active, |same| same.lacks_renewals),
                 awaits_me: withdrawal.agents.contains(&self.me),
             };

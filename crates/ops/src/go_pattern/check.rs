@@ -11,9 +11,9 @@ impl GoPattern<'_> {
         let mut pattern = String::new();
         for (place, (token, _)) in self.tokens.iter().enumerate() {
             let text = match token {
-                Token::Literal(literal) => escaped(*literal, OPERATORS),
+                Token::Literal(literal) => escape_literal(*literal, OPERATORS),
                 Token::Dot => ".".into(),
-                Token::Class(class) => bracketed(class),
+                Token::Class(class) => bracket_expression(class),
                 Token::Anchor(anchor) => String::from(*anchor),
                 Token::Boundary(letter @ ('b' | 'B')) => format!(r"(?-u:\{letter})"),
                 Token::Boundary(letter) => format!(r"\{letter}"),
@@ -62,7 +62,7 @@ fn matches_all_beyond_ascii(token: &Token<'_>) -> bool {
     has_all != class.is_negated
 }
 
-fn bracketed(class: &Class<'_>) -> String {
+fn bracket_expression(class: &Class<'_>) -> String {
     let items: String = class.items.iter().copied().map(item).collect();
     match class.items[..] {
         _ if class.is_negated => format!("[^{items}]"),
@@ -84,11 +84,11 @@ fn item(item: Item<'_>) -> String {
 }
 
 fn range((first, last): Range) -> String {
-    let end = |literal| escaped(literal, r"\[]^-&~");
+    let end = |literal| escape_literal(literal, r"\[]^-&~");
     if first == last { end(first) } else { format!("{}-{}", end(first), end(last)) }
 }
 
-fn escaped(literal: char, operators: &str) -> String {
+fn escape_literal(literal: char, operators: &str) -> String {
     match literal {
         '\t' | '\n' | '\r' => literal.escape_default().collect(),
         '\x0c' => r"\f".into(),

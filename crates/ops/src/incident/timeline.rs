@@ -18,15 +18,15 @@ pub trait TimelineContent {
 
 /// An audit record; see [`Incident::measured`] and [`Incident::impact`].
 pub trait TimelineRecord: Sized {
-    /// The result of [`Self::measured`].
+    /// The result of [`Self::measure_times`].
     type Times;
-    /// The result of [`Self::impact`].
+    /// The result of [`Self::measure_impact`].
     type Impact;
 
     /// Implements [`Incident::measured`].
-    fn measured(incident: &Incident, records: &mut dyn Iterator<Item = &Self>) -> Self::Times;
+    fn measure_times(incident: &Incident, records: &mut dyn Iterator<Item = &Self>) -> Self::Times;
     /// Implements [`Incident::impact`].
-    fn impact(
+    fn measure_impact(
         incident: &Incident,
         records: &mut dyn Iterator<Item = &Self>,
         now: Timestamp,
@@ -35,11 +35,11 @@ pub trait TimelineRecord: Sized {
 
 /// The times measured on a timeline; see [`Incident::delays`].
 pub trait TimelineTimes {
-    /// The result of [`Self::delays`].
-    type Delays;
+    /// The result of [`Self::response_times`].
+    type ResponseTimes;
 
     /// Implements [`Incident::delays`].
-    fn delays(&self, incident: &Incident) -> Self::Delays;
+    fn response_times(&self, incident: &Incident) -> Self::ResponseTimes;
 }
 
 impl Incident {
@@ -62,12 +62,12 @@ impl Incident {
         &self,
         records: impl IntoIterator<Item = &'a R>,
     ) -> R::Times {
-        R::measured(self, &mut records.into_iter())
+        R::measure_times(self, &mut records.into_iter())
     }
 
     /// Returns the times to detect, acknowledge, mitigate and resolve the incident.
-    pub fn delays<T: TimelineTimes>(&self, times: &T) -> T::Delays {
-        times.delays(self)
+    pub fn delays<T: TimelineTimes>(&self, times: &T) -> T::ResponseTimes {
+        times.response_times(self)
     }
 
     /// Returns the outages of the incident's services, from the records of the timeline.
@@ -76,6 +76,6 @@ impl Incident {
         records: impl IntoIterator<Item = &'a R>,
         now: Timestamp,
     ) -> R::Impact {
-        R::impact(self, &mut records.into_iter(), now)
+        R::measure_impact(self, &mut records.into_iter(), now)
     }
 }

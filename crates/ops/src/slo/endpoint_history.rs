@@ -161,7 +161,7 @@ impl Trails {
         let step = |from: Timestamp| {
             let level = |id: &ServiceId| {
                 let trails = by_prefix.get(Self::key_prefix(slo, id).as_str())?;
-                Self::level_from_trails(trails.iter().copied(), slo, from)
+                Self::level_from_endpoint_histories(trails.iter().copied(), slo, from)
             };
             let best = journey.state(|id| level(id).or(Some(0)));
             let worst = journey.state(|id| level(id).or(Some(FULL_OUTAGE)));
@@ -213,10 +213,10 @@ impl Trails {
 
     /// Returns the level of outage at a time; `None` if nothing served has a verdict.
     fn level(&self, slo: &Slo, at: Timestamp) -> Option<u32> {
-        Self::level_from_trails(self.endpoints.values(), slo, at)
+        Self::level_from_endpoint_histories(self.endpoints.values(), slo, at)
     }
 
-    fn level_from_trails<'a>(
+    fn level_from_endpoint_histories<'a>(
         trails: impl Iterator<Item = &'a Trail>,
         slo: &Slo,
         at: Timestamp,

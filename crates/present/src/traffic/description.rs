@@ -33,7 +33,7 @@ impl Description {
     /// Describes an agent's response. Errors: it lacks the goal or the effects.
     pub fn of(id: &ServiceId, response: &pb::MoveTrafficResponse) -> Result<Self, Refusal> {
         let (goal, effects) =
-            goal_of(response).zip(response.effects.as_ref()).ok_or_else(|| {
+            goal_from_response(response).zip(response.effects.as_ref()).ok_or_else(|| {
                 Refusal::blocked(format!("the agent did not describe the change of {id}"))
                     .next("compare the versions: holdfast version, holdfast cluster status")
             })?;
@@ -107,7 +107,7 @@ impl Description {
     }
 }
 
-fn goal_of(response: &pb::MoveTrafficResponse) -> Option<Goal> {
+fn goal_from_response(response: &pb::MoveTrafficResponse) -> Option<Goal> {
     let effects = response.effects.as_ref()?;
     Some(match response.goal.as_ref()?.goal.as_ref()? {
         Requested::Failover(_) | Requested::Failback(_) => {

@@ -110,7 +110,7 @@ impl Rfc2136 {
     }
 
     async fn update(&self, update: Message) -> Result<(), Failure> {
-        succeeded(self.send_update(update).await?)
+        require_success(self.send_update(update).await?)
     }
 
     async fn query(&self, name: &DnsName, kind: RecordType) -> Result<Response, Failure> {
@@ -119,7 +119,7 @@ impl Rfc2136 {
         let response = self.receive(&mut exchange, |_| true).await?;
         // After a CNAME, the code is about its target.
         if response.code != ResponseCode::NXDomain && response.records.is_empty() {
-            succeeded(response.code)?;
+            require_success(response.code)?;
         }
         if !response.is_authoritative {
             let why = format!("it is not authoritative for {name}; check `server` and `zone`");
@@ -158,7 +158,7 @@ impl Rfc2136 {
         let test = dry_run_deletion(&self.zone, names)?;
         let result = match self.send_update(test).await {
             Ok(ResponseCode::YXRRSet) => Ok(()),
-            response => response.and_then(succeeded),
+            response => response.and_then(require_success),
         };
         match result {
             Err(failure) if failure.is_rejection() => Err(Failure::failed(
@@ -189,7 +189,7 @@ impl Rfc2136 {
         let mut result = Ok(());
         for name in names {
             // The prerequisites of both updates fail where the CNAME exists.
-            let again = encode(&redo(changes, name))?;
+            let again = encode(&cname_retry_changes(changes, name))?;
             drop(self.update(again).await);
             let Err(failure) = self.require_cnames(&[name]).await else { continue };
             let restore = encode(&undo(changes, name))?;
@@ -227,7 +227,7 @@ impl Rfc2136 {
     }
 }
 
-fn succeeded(code: ResponseCode) -> Result<(), Failure> {
+fn require_success(code: ResponseCode) -> Result<(), Failure> {
     if code == ResponseCode::NoError { Ok(()) } else { Err(failure(code, explain(code))) }
 }
 
@@ -345,7 +345,7 @@ fn same_fence(changes: &[Change]) -> Option<Change> {
 }
 
 /// Returns the changes that create a name's CNAME, if it has none and the fence is the same.
-fn redo(changes: &[Change], name: &DnsName) -> Vec<Change> {
+fn cname_retry_changes(changes: &[Change], name: &DnsName) -> Vec<Change> {
     let cname = changes.iter().find(|change| change.name == *name && creates_cname(change));
     same_fence(changes).into_iter().chain(cname.cloned()).collect()
 }
@@ -454,7 +454,7 @@ impl Provider for Rfc2136 {
         // A transfer starts and ends with the SOA.
         while soas < 2 {
             let response = self.receive(&mut exchange, |next| soas + next.soas >= 2).await?;
-            succeeded(response.code)?;
+            require_success(response.code)?;
             soas += response.soas;
             records.extend(response.records);
             if records.len() > MOST_RECORDS {

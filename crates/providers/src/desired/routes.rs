@@ -30,7 +30,7 @@ impl Layout<'_> {
                 aliases.map(|(_, alias, share)| (alias.clone(), *share)).collect();
             let Some((first, _)) = aliases.first() else { continue };
             let set = if self.is_weighted() {
-                self.weighted(kind, aliases)
+                self.weighted_record_set(kind, aliases)
             } else {
                 RecordSet::routed(kind, vec![Route { weight: None, destination: first.clone() }])
             };
@@ -43,7 +43,10 @@ impl Layout<'_> {
     pub(super) fn weighted_values(&self, kind: Kind, plain: &RecordSet) -> RecordSet {
         let destination = |value| Destination::Values { ttl: plain.ttl, values: vec![value] };
         let shares = self.shares(kind, plain).into_iter();
-        self.weighted(kind, shares.map(|(value, share)| (destination(value), share)).collect())
+        self.weighted_record_set(
+            kind,
+            shares.map(|(value, share)| (destination(value), share)).collect(),
+        )
     }
 
     /// Returns the alias to a host that the name already has, or else one from `alias_zones`.
@@ -94,7 +97,7 @@ impl Layout<'_> {
         }
     }
 
-    fn weighted(&self, kind: Kind, mut shares: Vec<(Destination, u32)>) -> RecordSet {
+    fn weighted_record_set(&self, kind: Kind, mut shares: Vec<(Destination, u32)>) -> RecordSet {
         shares.sort_by_key(|(_, share)| Reverse(*share));
         let largest = shares.first().map_or(1, |(_, share)| *share);
         let divisor = shares.iter().map(|(_, share)| *share).fold(0, gcd).max(1);
@@ -111,7 +114,7 @@ impl Layout<'_> {
         }
         // Route 53 may reject a new standby, so that is added only after traffic has moved.
         let present = self.present_routes(kind);
-        if !serving(kind, present).has_same_targets(&serving(kind, &routes)) {
+        if !serving_record_set(kind, present).has_same_targets(&serving_record_set(kind, &routes)) {
             let is_present = |route: &Route| {
                 present
                     .iter()
@@ -147,7 +150,7 @@ impl Layout<'_> {
 }
 
 /// Returns the set of the routes that have a positive weight.
-fn serving(kind: Kind, routes: &[Route]) -> RecordSet {
+fn serving_record_set(kind: Kind, routes: &[Route]) -> RecordSet {
     RecordSet::routed(kind, routes.iter().filter(|route| route.share() > 0).cloned().collect())
 }
 

@@ -144,7 +144,7 @@ impl Schedule<'_> {
         let former = self.entries.remove(name).filter(|entry| entry.plan.state.is_behind());
         let plan = match self.desired.names.get(name).cloned() {
             Some(mut target) => {
-                self.track_proxy(name, &mut target);
+                self.preserve_proxy_flag(name, &mut target);
                 self.compare(name, &target)
             }
             None if self.owner.owns(&self.mirror.zone, name) => Plan::orphaned(name),
@@ -172,7 +172,7 @@ impl Schedule<'_> {
     /// Remembers whether a name is proxied, and applies that to its target once its records are gone.
     ///
     /// A leader that has never seen the records goes by the TTL in the replicated state.
-    fn track_proxy(&mut self, name: &DnsName, target: &mut Arc<Target>) {
+    fn preserve_proxy_flag(&mut self, name: &DnsName, target: &mut Arc<Target>) {
         if self.spec.r#type != DnsProviderType::Cloudflare || !self.is_known(name) {
             return;
         }

@@ -55,7 +55,7 @@ impl Pace {
     }
 
     /// Delays all requests if the provider has asked for that.
-    pub(super) fn obey(&mut self, failure: &Failure) {
+    pub(super) fn honor_retry_after(&mut self, failure: &Failure) {
         if let FailureKind::Throttled(pause) = failure.kind {
             self.earliest = self.earliest.max(Instant::now() + pause);
         }
@@ -84,9 +84,9 @@ impl Backoff {
         let pause = if failure.is_rejection() {
             // The first rejection may only mean that the records had changed since they were read.
             rejections = rejections.saturating_add(1);
-            doubling(rejections - 1).min(MAX_REJECTION_PAUSE)
+            exponential_delay(rejections - 1).min(MAX_REJECTION_PAUSE)
         } else {
-            doubling(count.saturating_sub(QUICK_RETRIES)).min(MAX_OUTAGE_PAUSE)
+            exponential_delay(count.saturating_sub(QUICK_RETRIES)).min(MAX_OUTAGE_PAUSE)
         };
         self.0 = Some(Series { since, last: failure, last_at: now, pause, count, rejections });
     }
@@ -120,6 +120,6 @@ impl Backoff {
 }
 
 /// Returns the quick pause for step 0, and then 1 s, 2 s, 4 s and so on.
-fn doubling(step: u32) -> Duration {
+fn exponential_delay(step: u32) -> Duration {
     step.checked_sub(1).map_or(QUICK_PAUSE, |power| Duration::from_secs(1 << power.min(8)))
 }

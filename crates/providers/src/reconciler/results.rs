@@ -86,7 +86,7 @@ impl Schedule<'_> {
         for name in &batch.names {
             self.plan(name);
             if self.is_behind(name) {
-                self.blame(
+                self.back_off_name(
                     name,
                     &Failure::failed(
                         "the records that the provider stored differ from those that were sent",
@@ -127,7 +127,7 @@ impl Schedule<'_> {
                 && (entry.batch_limit == usize::MAX || names.len() == 1);
             entry.batch_limit = names.len().div_ceil(2);
             if names.len() == 1 {
-                self.blame(name, failure);
+                self.back_off_name(name, failure);
             }
             if is_first_failure && failure.is_rejection() {
                 // Its records may have been changed outside Holdfast.
@@ -137,7 +137,7 @@ impl Schedule<'_> {
     }
 
     /// Delays the next write of a name.
-    fn blame(&mut self, name: &DnsName, failure: &Failure) {
+    fn back_off_name(&mut self, name: &DnsName, failure: &Failure) {
         let Some(entry) = self.entries.get_mut(name) else { return };
         let was_rejected = entry.rejection().is_some();
         entry.failures.fail(Failure::failed(failure.why.as_str()));
@@ -236,7 +236,7 @@ impl Schedule<'_> {
             self.progress.insert(name.clone(), Progress::Moved);
             self.invalidate(name);
             // This ends once the name is found in sync. Otherwise it prevents a write loop.
-            self.blame(name, failure);
+            self.back_off_name(name, failure);
         }
         AdvancedBy::UnconfirmedWrite
     }
@@ -323,6 +323,6 @@ impl Schedule<'_> {
 
     fn note_failure(&mut self, action: &str, failure: &Failure) {
         tracing::warn!(zone = %self.spec.zone, why = failure.why, "cannot {action} a DNS provider");
-        self.pace.obey(failure);
+        self.pace.honor_retry_after(failure);
     }
 }

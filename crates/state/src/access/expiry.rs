@@ -63,7 +63,7 @@ struct Schedule<'a> {
 }
 
 impl<'a> Schedule<'a> {
-    fn of_certificate(one: &'a KnownCertificate, in_use_until: Timestamp) -> Option<Self> {
+    fn from_certificate(one: &'a KnownCertificate, in_use_until: Timestamp) -> Option<Self> {
         let highest = match one.holder.split_once(' ')?.0 {
             "workload" => Severity::Critical,
             "user" => Severity::Warning,
@@ -83,7 +83,7 @@ impl<'a> Schedule<'a> {
         })
     }
 
-    fn of_ca(one: &'a KnownCertificate, in_use_until: Timestamp) -> Self {
+    fn from_ca(one: &'a KnownCertificate, in_use_until: Timestamp) -> Self {
         Self {
             credential: Credential::Ca(&one.ca),
             expires_at: one.ca_expires_at,
@@ -93,7 +93,7 @@ impl<'a> Schedule<'a> {
         }
     }
 
-    fn of_token(token: &'a ApiToken) -> Option<Self> {
+    fn from_token(token: &'a ApiToken) -> Option<Self> {
         let lifetime = token.expires_at.since(token.created_at);
         let is_workload = token.holder.kind == ActorKind::Workload;
         (lifetime >= SHORTEST).then(|| Self {
@@ -126,8 +126,8 @@ fn schedules(data: &Snapshot) -> Vec<Schedule<'_>> {
     for one in data.credentials.certificates.values() {
         let until = one.in_use_until(newest[one.holder.as_str()]);
         if data.at < until {
-            all.extend(Schedule::of_certificate(one, until));
-            all.push(Schedule::of_ca(one, until));
+            all.extend(Schedule::from_certificate(one, until));
+            all.push(Schedule::from_ca(one, until));
         }
     }
     let mut tokens = BTreeMap::new();
@@ -137,7 +137,7 @@ fn schedules(data: &Snapshot) -> Vec<Schedule<'_>> {
             *longest = token;
         }
     }
-    all.extend(tokens.into_values().filter_map(Schedule::of_token));
+    all.extend(tokens.into_values().filter_map(Schedule::from_token));
     all
 }
 

@@ -134,7 +134,7 @@ impl Credentials {
         }
         self.certificates.retain(|_, one| !untrusted.contains(&one.root));
         self.forget_revoked();
-        for serial in self.excess(now) {
+        for serial in self.serials_over_limit(now) {
             self.certificates.remove(&serial);
         }
     }
@@ -159,7 +159,7 @@ impl Credentials {
     }
 
     /// Returns the serials beyond the limits: replaced certificates, then those that expire last.
-    fn excess(&self, now: Timestamp) -> Vec<String> {
+    fn serials_over_limit(&self, now: Timestamp) -> Vec<String> {
         let newest = self.newest_certificates();
         let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
         all.sort_by_cached_key(|one| {

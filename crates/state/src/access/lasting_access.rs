@@ -55,7 +55,7 @@ impl State {
                 return self.check_workload_token(actor, new);
             }
             Command::SettleChange { id, keep } => {
-                return self.check_confirm_or_rollback(actor, id, *keep);
+                return self.check_provisional_changes(actor, id, *keep);
             }
             Command::ChangeCredentials(
                 CredentialChange::Invite(_) | CredentialChange::OpenReusable { .. },
@@ -98,7 +98,7 @@ impl State {
     }
 
     /// Errors: confirming or undoing these provisional changes confers access.
-    fn check_confirm_or_rollback(
+    fn check_provisional_changes(
         &self,
         actor: &Actor,
         id: &RequestId,

@@ -308,10 +308,11 @@ fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> S
         return format!("{what}: IPv4 clients {ipv4}, and IPv6 clients {ipv6}");
     }
     let serving = serving.filter(|serving| serving.as_str() != pool);
-    let other = serving.map(|other| match override_on(view, key, IntentEffect::Prefer, pool) {
-        Some(record) => format!(", and clients go to pool {other}, although {record}"),
-        None => format!(", and clients go to pool {other}"),
-    });
+    let other =
+        serving.map(|other| match strongest_pool_override(view, key, IntentEffect::Prefer, pool) {
+            Some(record) => format!(", and clients go to pool {other}, although {record}"),
+            None => format!(", and clients go to pool {other}"),
+        });
     format!("pool {pool} of {service} has failed{}", other.unwrap_or_default())
 }
 
@@ -457,7 +458,7 @@ fn unfenced<'a>(view: &'a View, id: &ServiceId) -> Option<&'a str> {
 }
 
 /// Returns the overrides of the service that an alert is about, the strongest first.
-fn overrides_of(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
+fn overrides_for_alert(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
     let Some(status) = key.service().and_then(|id| view.services.get(&id)) else {
         return Vec::new();
     };
@@ -467,7 +468,7 @@ fn overrides_of(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
 /// Says which overrides of a service are unmet, and why.
 fn what_is_unmet(view: &View, key: &AlertKey, service: &str) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
-    let unmet = overrides_of(view, key).into_iter().filter_map(|it| {
+    let unmet = overrides_for_alert(view, key).into_iter().filter_map(|it| {
         let OverrideState::Unmet(why) = it.state else { return None };
         Some(format!("{}, but {}", it.record, why.describe(view, &status?.spec)))
     });
@@ -478,9 +479,14 @@ fn what_is_unmet(view: &View, key: &AlertKey, service: &str) -> String {
 }
 
 /// Returns the strongest override of an alert's service that has this effect on a pool.
-fn override_on(view: &View, key: &AlertKey, effect: IntentEffect, pool: &str) -> Option<Intent> {
+fn strongest_pool_override(
+    view: &View,
+    key: &AlertKey,
+    effect: IntentEffect,
+    pool: &str,
+) -> Option<Intent> {
     let pool = pool.parse().ok()?;
-    let mut records = overrides_of(view, key).into_iter().map(|it| it.record);
+    let mut records = overrides_for_alert(view, key).into_iter().map(|it| it.record);
     records.find(|record| record.applies(effect) && record.selector.covers_pool(&pool))
 }
 
@@ -488,7 +494,12 @@ fn override_on(view: &View, key: &AlertKey, effect: IntentEffect, pool: &str) ->
 fn harmful_pin(view: &View, key: &AlertKey) -> Option<Intent> {
     let status = view.services.get(&key.service()?)?;
     status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
-    override_on(view, key, IntentEffect::Pin, status.selection.served.first()?.pool.as_str())
+    strongest_pool_override(
+        view,
+        key,
+        IntentEffect::Pin,
+        status.selection.served.first()?.pool.as_str(),
+    )
 }
 
 fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {

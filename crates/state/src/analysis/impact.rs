@@ -93,11 +93,11 @@ impl TimelineRecord for Record {
     type Times = IncidentTimes;
     type Impact = Vec<ServiceImpact>;
 
-    fn measured(incident: &Incident, records: &mut dyn Iterator<Item = &Self>) -> Self::Times {
+    fn measure_times(incident: &Incident, records: &mut dyn Iterator<Item = &Self>) -> Self::Times {
         measured(incident, records)
     }
 
-    fn impact(
+    fn measure_impact(
         incident: &Incident,
         records: &mut dyn Iterator<Item = &Self>,
         now: Timestamp,
@@ -107,9 +107,9 @@ impl TimelineRecord for Record {
 }
 
 impl TimelineTimes for IncidentTimes {
-    type Delays = IncidentDelays;
+    type ResponseTimes = IncidentDelays;
 
-    fn delays(&self, incident: &Incident) -> Self::Delays {
+    fn response_times(&self, incident: &Incident) -> Self::ResponseTimes {
         delays(incident, self)
     }
 }

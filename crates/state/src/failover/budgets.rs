@@ -21,7 +21,7 @@ const RESERVATION: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The part of a budget that one service must leave to others.
-struct Reserved {
+struct ReservedBudget {
     amount: usize,
     until: Timestamp,
 }
@@ -60,7 +60,7 @@ impl State {
     pub(super) fn move_budget_wait(&mut self, id: &ServiceId) -> Option<Timestamp> {
         self.group_full_until().or_else(|| {
             let size = self.data.settings.max_moves? as usize;
-            let reserved = self.reserved(id, BlockReason::GroupBudget, size)?;
+            let reserved = self.reserved_budget(id, BlockReason::GroupBudget, size)?;
             (self.data.moves.len() + reserved.amount >= size).then_some(reserved.until)
         })
     }
@@ -72,7 +72,7 @@ impl State {
             removals.room(&self.data.settings, self.index.census.total.all, self.data.at)?;
         let size = room.endpoints + removals.times.len();
         if room.endpoints > 0
-            && let Some(reserved) = self.reserved(id, BlockReason::RemovalBudget, size)
+            && let Some(reserved) = self.reserved_budget(id, BlockReason::RemovalBudget, size)
         {
             room.endpoints = room.endpoints.saturating_sub(reserved.amount);
             room.until = room.until.min(Some(reserved.until));
@@ -80,7 +80,12 @@ impl State {
         Some(room)
     }
 
-    fn reserved(&self, id: &ServiceId, budget: BlockReason, size: usize) -> Option<Reserved> {
+    fn reserved_budget(
+        &self,
+        id: &ServiceId,
+        budget: BlockReason,
+        size: usize,
+    ) -> Option<ReservedBudget> {
         if self.data.logic_version < BUDGETS_BY_TIER {
             return None;
         }
@@ -92,9 +97,9 @@ impl State {
         let reserved = match failed_at.map(|at| at + RESERVATION.min(self.data.settings.window)) {
             Some(until) if self.data.at < until => {
                 let may_fail = self.index.tiers.above(tier).min(size / 2);
-                Reserved { amount: waiting.max(may_fail), until }
+                ReservedBudget { amount: waiting.max(may_fail), until }
             }
-            _ => Reserved { amount: waiting, until: self.data.at + RETRY },
+            _ => ReservedBudget { amount: waiting, until: self.data.at + RETRY },
         };
         (reserved.amount > 0).then_some(reserved)
     }

@@ -17,7 +17,7 @@ use crate::{EndpointState, ServiceState, State};
 pub(super) type Health = BTreeMap<EndpointName, EndpointHealth>;
 
 /// Why and under which limits a service is decided.
-pub(super) struct Occasion<'a> {
+pub(super) struct DecisionContext<'a> {
     pub(super) touch: Touch,
     /// Endpoints with too few fresh opinions.
     pub(super) stale: &'a BTreeSet<EndpointName>,
@@ -40,7 +40,7 @@ impl State {
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
-        occasion: &Occasion<'_>,
+        occasion: &DecisionContext<'_>,
     ) -> Option<Decided> {
         let now = self.data.at;
         let service = self.data.services.get(id)?;
@@ -123,7 +123,7 @@ impl ServiceState {
     }
 
     /// The approval of one address family's move leaves the other family held.
-    pub(super) fn limits_after_approval(&self, occasion: &Occasion<'_>) -> Limits<'_> {
+    pub(super) fn limits_after_approval(&self, occasion: &DecisionContext<'_>) -> Limits<'_> {
         let mut limits: Limits<'_> = occasion.limits;
         if occasion.is_approved {
             limits.approved =

@@ -20,7 +20,7 @@ use holdfast_types::logic_version::{
 use holdfast_types::spec::{AddressFamily, AllDown, Settings};
 use holdfast_types::time::Timestamp;
 
-use super::decide::{Decided, Occasion};
+use super::decide::{Decided, DecisionContext};
 use super::frozen_selector::note_departures;
 use super::reroutes::RerouteContext;
 use super::writers::Proposal;
@@ -86,7 +86,7 @@ impl State {
             confines_fail_open: leader.is_some() || service.spec.failover.prevent_cross_region,
         };
         let is_approved = touch == Touch::Approved || service.has_approved_switchover();
-        let occasion = Occasion { touch, stale, is_approved, limits };
+        let occasion = DecisionContext { touch, stale, is_approved, limits };
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let decided = match self.data.logic_version >= OVERRIDE_RECORDS {

@@ -17,7 +17,7 @@ use holdfast_types::logic_version::{
 use holdfast_types::spec::{Endpoint, EndpointIndex, Policy, Pool, Service};
 use holdfast_types::time::Timestamp;
 
-use super::decide::{Decided, Health, Occasion};
+use super::decide::{Decided, DecisionContext, Health};
 use crate::pipeline::Touch;
 use crate::resources::maintenance::Covered;
 use crate::{ServiceState, State};
@@ -26,7 +26,7 @@ impl State {
     pub(super) fn run_frozen_selector(
         &mut self,
         id: &ServiceId,
-        occasion: &Occasion<'_>,
+        occasion: &DecisionContext<'_>,
         covered: &Covered,
     ) -> Option<Decided> {
         let at = self.data.at;

@@ -76,11 +76,11 @@ impl ServiceState {
         endpoint: &Endpoint,
         lease: Option<&String>,
     ) -> bool {
-        self.has_registered_in(&EndpointIndex::new(&self.spec), pool, endpoint, lease)
+        self.has_registered_using_index(&EndpointIndex::new(&self.spec), pool, endpoint, lease)
     }
 
     /// As [`Self::has_registered`], with an index of the stored service.
-    fn has_registered_in(
+    fn has_registered_using_index(
         &self,
         index: &EndpointIndex<'_>,
         pool: &PoolName,
@@ -104,7 +104,7 @@ impl ServiceState {
             own.filter(|name| request.replace && !wanted.contains(name)).cloned().collect();
         let index = EndpointIndex::new(&self.spec);
         let is_new = |one: &&PoolEndpoint| {
-            !self.has_registered_in(&index, &one.pool, &one.endpoint, Some(lease))
+            !self.has_registered_using_index(&index, &one.pool, &one.endpoint, Some(lease))
         };
         let new: Vec<_> = request.endpoints.iter().filter(is_new).collect();
         (!gone.is_empty() || !new.is_empty()).then_some(LeaseChange { gone, new })
@@ -172,7 +172,9 @@ impl State {
         let index = EndpointIndex::new(&stored.spec);
         for (pool, endpoint) in declared.endpoints() {
             let shared = stored.leased.get(&endpoint.name).filter(|lease| *lease == SHARED_LEASE);
-            if shared.is_none() || !stored.has_registered_in(&index, &pool.name, endpoint, shared) {
+            if shared.is_none()
+                || !stored.has_registered_using_index(&index, &pool.name, endpoint, shared)
+            {
                 self.check_unleased(stored, &endpoint.name)?;
             }
         }

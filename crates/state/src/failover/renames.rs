@@ -143,7 +143,7 @@ impl Renames {
         }
     }
 
-    fn in_override(&self, stored: &Override) -> Override {
+    fn rename_in_override(&self, stored: &Override) -> Override {
         let mut renamed = stored.clone();
         renamed.target.iter_mut().for_each(|pool| self.pools.apply(pool));
         match &mut renamed.order {
@@ -157,21 +157,21 @@ impl Renames {
         renamed
     }
 
-    fn in_served(&self, served: &mut Served) {
+    fn rename_in_served(&self, served: &mut Served) {
         self.pools.apply(&mut served.pool);
         self.endpoints.apply(&mut served.endpoint);
     }
 
-    fn in_answer(&self, answer: &mut Selection) {
+    fn rename_in_answer(&self, answer: &mut Selection) {
         answer.active.iter_mut().for_each(|pool| self.pools.apply(pool));
-        answer.served.iter_mut().for_each(|served| self.in_served(served));
+        answer.served.iter_mut().for_each(|served| self.rename_in_served(served));
         if let Some(family) = &mut answer.family {
             family.pool.iter_mut().for_each(|pool| self.pools.apply(pool));
             family.endpoints.iter_mut().for_each(|endpoint| self.endpoints.apply(endpoint));
         }
     }
 
-    fn in_guidance(&self, guidance: &mut Guidance) {
+    fn rename_in_guidance(&self, guidance: &mut Guidance) {
         self.endpoints.apply_to_set(&mut guidance.window_drains);
         self.pools.apply_to_keys(&mut *guidance.capacities);
         guidance.evacuated_home.iter_mut().for_each(|pool| self.pools.apply(pool));
@@ -194,7 +194,7 @@ impl Renames {
     }
 
     /// A finished run can still be rolled back.
-    fn in_run_target(&self, target: &mut RunTarget) {
+    fn rename_in_run_target(&self, target: &mut RunTarget) {
         target.from.iter_mut().chain([&mut target.to]).for_each(|pool| self.pools.apply(pool));
         let Some(before) = &mut target.before else { return };
         before.active.iter_mut().for_each(|pool| self.pools.apply(pool));
@@ -204,7 +204,7 @@ impl Renames {
         }
     }
 
-    fn in_service(&self, service: &mut ServiceState) {
+    fn rename_in_service(&self, service: &mut ServiceState) {
         for pool in &mut Arc::make_mut(&mut service.spec).pools {
             self.pools.apply(&mut pool.name);
             pool.endpoints.iter_mut().for_each(|endpoint| self.endpoints.apply(&mut endpoint.name));
@@ -217,12 +217,12 @@ impl Renames {
         let pools = memory.active.iter_mut().chain(&mut memory.family_pool);
         pools.chain(&mut memory.spill_pools).for_each(|pool| self.pools.apply(pool));
         for answer in service.last_good.iter_mut().chain([&mut service.selection]) {
-            self.in_answer(Arc::make_mut(answer));
+            self.rename_in_answer(Arc::make_mut(answer));
         }
-        self.in_guidance(&mut service.guidance);
+        self.rename_in_guidance(&mut service.guidance);
         let rerouting = &mut *service.rerouting;
         rerouting.spots.iter_mut().for_each(|spot| self.endpoints.apply(&mut spot.endpoint));
-        rerouting.routes.values_mut().flatten().for_each(|served| self.in_served(served));
+        rerouting.routes.values_mut().flatten().for_each(|served| self.rename_in_served(served));
     }
 }
 
@@ -251,7 +251,7 @@ impl State {
         };
         work.before_rename.entry(new.id.clone()).or_insert(stored.selection.clone());
         let overrides: Vec<Override> =
-            self.orders_of(&new.id).map(|it| renames.in_override(it)).collect();
+            self.orders_of(&new.id).map(|it| renames.rename_in_override(it)).collect();
         for renamed in overrides {
             self.put_order(renamed);
         }
@@ -261,10 +261,10 @@ impl State {
         {
             let run = self.data.unindexed().runs.get_mut(&id).map(Arc::make_mut);
             if let Some(target) = run.and_then(|run| run.targets.get_mut(&new.id)) {
-                renames.in_run_target(target);
+                renames.rename_in_run_target(target);
             }
         }
-        self.change_service(&new.id, |service, _| renames.in_service(service));
+        self.change_service(&new.id, |service, _| renames.rename_in_service(service));
     }
 
     /// Checks that an edit cancels no override by changing or removing a name.
@@ -273,7 +273,8 @@ impl State {
         let id = &new.id;
         self.check_names_unused(stored, &renames)?;
         let overrides: Vec<Override> = self.orders_of(id).cloned().collect();
-        let renamed: Vec<Override> = overrides.iter().map(|it| renames.in_override(it)).collect();
+        let renamed: Vec<Override> =
+            overrides.iter().map(|it| renames.rename_in_override(it)).collect();
         let is_lost = |pool: &PoolName| {
             stored.pool_named(pool).is_some() && new.pools.iter().all(|it| it.name != *pool)
         };
@@ -292,19 +293,22 @@ impl State {
         }
         if let Some(failover) = renamed.iter().find(|it| it.target.iter().any(is_lost)) {
             let owner = IntentOwner::Failover(failover.id);
-            return refused(format!("this removes the target of {owner}"), owner.end_command(id));
+            return reject_rename(
+                format!("this removes the target of {owner}"),
+                owner.end_command(id),
+            );
         }
         let mut records = overrides.iter().flat_map(|it| Intent::from_override(it, &stored.spec));
         if let Some(record) = records.find(|record| renames.reuses_name_in(record)) {
             let problem = format!("{record}, and this gives that name to other servers");
-            return refused(problem, record.owner.end_command(id));
+            return reject_rename(problem, record.owner.end_command(id));
         }
         let before = self.named_intents(&stored.spec, &overrides);
         let after = self.named_intents(new, &renamed);
         for [from, to] in kept_servers(&stored.spec, new) {
             let is_renamed = from.0.name != to.0.name || from.1.name != to.1.name;
-            let owners_before = owners_of(&before, from);
-            let owners_after = owners_of(&after, to);
+            let owners_before = override_owners(&before, from);
+            let owners_after = override_owners(&after, to);
             let mut changed = owners_before.symmetric_difference(&owners_after);
             if is_renamed
                 && from.0.region == to.0.region
@@ -314,7 +318,7 @@ impl State {
                     "the new names would change whether {owner} applies to {}",
                     from.1.name
                 );
-                return refused(problem, owner.end_command(id));
+                return reject_rename(problem, owner.end_command(id));
             }
         }
         Ok(())
@@ -337,12 +341,12 @@ impl State {
         {
             let problem =
                 format!("run {} of plan {} refers to the pools of {id} by name", run.id, run.plan);
-            return refused(problem, format!("holdfast plan status {}", run.id));
+            return reject_rename(problem, format!("holdfast plan status {}", run.id));
         }
         if !renames.is_empty()
             && (stored.guidance.fault.is_some() || stored.guidance.probe_fault.is_some())
         {
-            return refused(
+            return reject_rename(
                 format!("a drill refers to the endpoints of {id} by name"),
                 "holdfast drill list",
             );
@@ -362,12 +366,15 @@ impl State {
     }
 }
 
-fn owners_of<'a>(records: &'a [Intent], (pool, endpoint): Member<'_>) -> BTreeSet<&'a IntentOwner> {
+fn override_owners<'a>(
+    records: &'a [Intent],
+    (pool, endpoint): Member<'_>,
+) -> BTreeSet<&'a IntentOwner> {
     let covering = records.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name));
     covering.map(|record| &record.owner).collect()
 }
 
-fn refused(problem: String, command: impl Display) -> Result<(), Rejection> {
+fn reject_rename(problem: String, command: impl Display) -> Result<(), Rejection> {
     Err(Rejection::Unsafe {
         problem,
         next_step: format!("apply this after that has ended: {command}"),

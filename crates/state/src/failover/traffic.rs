@@ -173,7 +173,7 @@ impl State {
         let selection = after.selection.clone();
         match (&edits.target, request.goal) {
             (Some(target), _) => after.check_served_from(target, request)?,
-            (None, TrafficGoal::Drain(scope)) if service.serves_any_of(scope).is_some() => {
+            (None, TrafficGoal::Drain(scope)) if service.first_served_in_scope(scope).is_some() => {
                 copy.check_drained(after, scope, request)?;
                 edits.switchover =
                     selection.active.clone().filter(|it| service.needs_switchover(it));
@@ -294,7 +294,9 @@ impl State {
         };
         let answer = &service.selection;
         if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {
-            return service.serves_any_of(scope).map_or(Ok(()), |it| Err(lacks_ipv4(it, request)));
+            return service
+                .first_served_in_scope(scope)
+                .map_or(Ok(()), |it| Err(lacks_ipv4(it, request)));
         }
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
             return Err(request.refused_by(pin));
@@ -321,7 +323,7 @@ impl State {
 }
 
 impl ServiceState {
-    fn serves_any_of(&self, scope: &Scope) -> Option<&Served> {
+    fn first_served_in_scope(&self, scope: &Scope) -> Option<&Served> {
         self.selection.served.iter().find(|it| scope.covers(&it.endpoint, Some(&it.pool)))
     }
 

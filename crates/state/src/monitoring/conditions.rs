@@ -238,9 +238,9 @@ pub(crate) fn of_service<'a>(
         about.holds(AlertFamily::DrillOverdue, "", &[]);
     }
     about.judge_degradation();
-    about.judge_deliveries();
+    about.raise_delivery_alerts();
     about.judge_endpoints();
-    about.judge_overrides();
+    about.raise_override_alert();
     if data.logic_version >= EARLY_WARNINGS {
         about.judge_pools(&orders);
     }
@@ -275,7 +275,7 @@ impl OfService<'_> {
     }
 
     /// Raises an alert for each overdue provider, unless its records are kept on purpose.
-    fn judge_deliveries(&mut self) {
+    fn raise_delivery_alerts(&mut self) {
         let service = self.service;
         for delivery in service.deliveries.iter().filter(|it| it.is_overdue()) {
             // An edit of a provider leaves all its names unconfirmed until the zone is read again.
@@ -295,7 +295,7 @@ impl OfService<'_> {
     ///
     /// Only a failed target gives it a pool and a region. So a window that mutes what it drains
     /// does not hide that clients are still sent there.
-    fn judge_overrides(&mut self) {
+    fn raise_override_alert(&mut self) {
         let Some(record) = alerting_override(self.service) else { return };
         if outage_of(self.data, self.service) == Outage::Major {
             return;
@@ -328,7 +328,8 @@ impl OfService<'_> {
             }
         }
         let is_unexpected = |it: &EndpointState| it.verdict == Verdict::Down && !it.expected_down;
-        let continues = down > 0 && self.outlasts_manual_move(AlertFamily::RedundancyLost, "");
+        let continues =
+            down > 0 && self.is_firing_during_manual_move(AlertFamily::RedundancyLost, "");
         if !(continues || service.endpoints.values().any(is_unexpected))
             || up.len() + down != service.endpoints.len()
         {
@@ -357,7 +358,8 @@ impl OfService<'_> {
                 (up, down) = (up + living, down + failed);
                 continue;
             };
-            let continues = self.outlasts_manual_move(AlertFamily::FailedOver, pool.name.as_str())
+            let continues = self
+                .is_firing_during_manual_move(AlertFamily::FailedOver, pool.name.as_str())
                 && pool.priority < serving.priority
                 && selection.basis != Basis::AllDown
                 && pool
@@ -389,7 +391,7 @@ impl OfService<'_> {
     /// Returns `true` if an alert is already firing while an operator directs the traffic.
     ///
     /// Confirming an automatic failover by hand repairs nothing, so it must not resolve the alert.
-    fn outlasts_manual_move(&self, family: AlertFamily, part: &str) -> bool {
+    fn is_firing_during_manual_move(&self, family: AlertFamily, part: &str) -> bool {
         self.is_moved_manually
             && self.data.alerts.get(&self.key(family, part)).is_some_and(|alert| alert.is_firing())
     }

@@ -132,7 +132,7 @@ impl State {
         if run.stage != DrillStage::Propagating || !fits {
             return Err(Rejection::Superseded(format!("run {id} takes no such answers of DNS")));
         }
-        if let Some(note) = self.undelivered_in(&run) {
+        if let Some(note) = self.describe_undelivered_answer(&run) {
             return Err(Rejection::Superseded(note));
         }
         // At a provider, the TTL starts with the write.

@@ -38,7 +38,7 @@ impl State {
             for region in drained.filter_map(|pool| pool.region.as_ref()) {
                 if !self.data.evacuations.contains_key(region)
                     && service.is_placed_out_of(region)
-                    && !self.runs_of(region).any(PlanRun::is_open)
+                    && !self.runs_for_region(region).any(PlanRun::is_open)
                 {
                     evacuated.entry(region.clone()).or_default().insert(id.clone());
                 }
@@ -53,13 +53,13 @@ impl State {
         }
     }
 
-    fn runs_of(&self, region: &RegionName) -> impl Iterator<Item = &PlanRun> {
+    fn runs_for_region(&self, region: &RegionName) -> impl Iterator<Item = &PlanRun> {
         let runs = self.data.runs.values().map(Arc::as_ref);
         runs.filter(move |run| run.spec.region.as_ref() == Some(region))
     }
 
     fn evacuation_for(&self, region: &RegionName, covered: &BTreeSet<ServiceId>) -> Evacuation {
-        let runs = self.runs_of(region).filter(|run| run.spec.direction == Direction::Away);
+        let runs = self.runs_for_region(region).filter(|run| run.spec.direction == Direction::Away);
         let run = runs.filter(|run| run.plan.as_str() == EVACUATE).last();
         let others = self.index.regions.services(region).filter(|id| !covered.contains(id));
         Evacuation {

@@ -76,7 +76,7 @@ impl State {
                 record.name.is_within(apex) || cuts && apex.is_within(&record.name)
             };
             if let Some(record) = zone.records.iter().find(conflicts) {
-                return Err(taken(&record.name, apex));
+                return Err(name_in_subzone_error(&record.name, apex));
             }
         }
         Ok(())
@@ -89,7 +89,7 @@ impl State {
         let apex = moving.or_else(|| ownership.owner_of(name).map(|(apex, _)| apex));
         match apex.filter(|apex| ownership.is_region_apex(apex) && self.parent_zone(apex).is_some())
         {
-            Some(apex) => Err(taken(name, apex)),
+            Some(apex) => Err(name_in_subzone_error(name, apex)),
             None => Ok(()),
         }
     }
@@ -125,7 +125,7 @@ fn declares_cut(zone: &Zone, name: &DnsName) -> bool {
     zone.records.iter().any(|record| record.data.kind() == Kind::NS && record.name == *name)
 }
 
-fn taken(name: &DnsName, subzone: &DnsName) -> Rejection {
+fn name_in_subzone_error(name: &DnsName, subzone: &DnsName) -> Rejection {
     Rejection::NameInUse {
         name: name.to_string(),
         owner: format!("zone {subzone} of a region group"),

@@ -28,7 +28,7 @@ use tokio::time::timeout;
 
 use super::Offline;
 use super::ledger::{Names, OfflineHold};
-use super::serials::{Serials, serials_of_affected_zones};
+use super::serials::{SerialsByZone, serials_of_affected_zones};
 use crate::config::AgentConfig;
 use crate::context::AgentContext;
 use crate::context::clock::SystemEntropy;
@@ -80,10 +80,10 @@ impl OfflineHandler {
     }
 
     /// Returns the group's serials of the zones whose secondaries must learn of a change at `names`.
-    pub(super) fn agreed_serials(&self, view: &View, names: &[&DnsName]) -> Serials {
+    pub(super) fn agreed_serials(&self, view: &View, names: &[&DnsName]) -> SerialsByZone {
         // An older group would not resynchronize the secondaries afterwards.
         if view.answers.logic_version < OFFLINE_SERIALS {
-            return Serials::new();
+            return SerialsByZone::new();
         }
         let served = self.answers.current();
         let served = served.as_ref().map(|served| served.agreed());
@@ -104,7 +104,7 @@ impl OfflineHandler {
             origin,
             events,
             standing: Vec::new(),
-            serials: Serials::new(),
+            serials: SerialsByZone::new(),
         });
         let hears = self.group.status().borrow().quorum_ok;
         hears

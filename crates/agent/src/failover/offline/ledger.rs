@@ -20,7 +20,7 @@ use holdfast_state::failover::offline_override::{
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::serials::Serials;
+use super::serials::SerialsByZone;
 
 /// Most events that wait, beside the ends of orders.
 pub(super) const MOST_EVENTS: usize = 2_000;
@@ -95,7 +95,7 @@ pub(super) struct OfflineBook {
     /// Signature time of the newest order or clearing of each service; no older one is taken.
     pub(super) newest: BTreeMap<ServiceId, Timestamp>,
     /// Serials that this agent has given zones, until the group has recorded them.
-    pub(super) serials: Serials,
+    pub(super) serials: SerialsByZone,
 }
 
 impl OfflineBook {
@@ -109,7 +109,7 @@ impl OfflineBook {
             dropped: 0,
             held,
             newest,
-            serials: Serials::new(),
+            serials: SerialsByZone::new(),
         }
     }
 

@@ -16,14 +16,14 @@ use holdfast_types::zone::copied::is_newer;
 use super::ledger::{OfflineBook, ValidityInputs};
 
 /// Serials by the apex of their zone.
-pub(super) type Serials = BTreeMap<DnsName, u32>;
+pub(super) type SerialsByZone = BTreeMap<DnsName, u32>;
 
 /// Returns the group's serials of the zones with secondaries whose records may depend on `names`.
-pub(super) fn serials_of_affected_zones(answers: &Answers, names: &[&DnsName]) -> Serials {
+pub(super) fn serials_of_affected_zones(answers: &Answers, names: &[&DnsName]) -> SerialsByZone {
     let served = names.iter().copied().filter(|name| answers.names.contains_key(*name));
-    let owners: Vec<_> = served.filter_map(|name| apex_of(answers, name)).collect();
+    let owners: Vec<_> = served.filter_map(|name| enclosing_zone_apex(answers, name)).collect();
     if owners.is_empty() {
-        return Serials::new();
+        return SerialsByZone::new();
     }
     let zones = answers.zones.iter().filter(|(apex, zone)| {
         zone.zone.transfer.has_secondaries() && (owners.contains(apex) || has_alias(answers, apex))
@@ -31,7 +31,7 @@ pub(super) fn serials_of_affected_zones(answers: &Answers, names: &[&DnsName]) -
     zones.map(|(apex, zone)| (apex.clone(), zone.serial)).collect()
 }
 
-fn apex_of<'a>(answers: &'a Answers, name: &DnsName) -> Option<&'a DnsName> {
+fn enclosing_zone_apex<'a>(answers: &'a Answers, name: &DnsName) -> Option<&'a DnsName> {
     zone_of(answers, name).map(|zone| &zone.zone.name)
 }
 
@@ -48,7 +48,7 @@ fn has_alias(answers: &Answers, apex: &DnsName) -> bool {
 
 impl OfflineBook {
     /// Moves each zone's serial past the group's, and past its own if its records have `changed`.
-    pub(super) fn raise_serials(&mut self, agreed: &Serials, changed: bool) {
+    pub(super) fn raise_serials(&mut self, agreed: &SerialsByZone, changed: bool) {
         for (apex, &agreed) in agreed {
             let own = self.serials.entry(apex.clone()).or_insert(agreed);
             if !is_newer(*own, agreed) {
@@ -60,7 +60,7 @@ impl OfflineBook {
     }
 
     /// Returns the serials to serve. They count overrides whose end is not on disk yet.
-    pub(super) fn served_serials(&self, inputs: &ValidityInputs<'_>) -> Serials {
+    pub(super) fn served_serials(&self, inputs: &ValidityInputs<'_>) -> SerialsByZone {
         let ended = self.held.values().filter(|hold| hold.in_force(inputs).is_err()).count();
         let ended = u32::try_from(ended).expect("the number of overrides is limited");
         self.serials
@@ -70,7 +70,7 @@ impl OfflineBook {
     }
 
     /// Returns the serials that the group must pass; none while an override can still raise them.
-    pub(super) fn final_serials(&self) -> Serials {
-        if self.held.is_empty() { self.serials.clone() } else { Serials::new() }
+    pub(super) fn final_serials(&self) -> SerialsByZone {
+        if self.held.is_empty() { self.serials.clone() } else { SerialsByZone::new() }
     }
 }

@@ -15,7 +15,7 @@ use super::file;
 use super::ledger::{
     COUNT_EVERY, MOST_EVENTS, MOST_REFUSALS, OfflineBook, OfflineHold, ValidityInputs,
 };
-use super::serials::Serials;
+use super::serials::SerialsByZone;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const NOON: Timestamp = Timestamp(1_767_268_800_000);
@@ -182,7 +182,7 @@ fn a_file_that_is_damaged_or_foreign_orders_nothing_and_its_loss_is_recorded() {
     assert!(dir.path().join(file::SET_ASIDE).exists());
 }
 
-fn serials(serial: u32) -> Serials {
+fn serials(serial: u32) -> SerialsByZone {
     [("example.test".parse().expect("a name"), serial)].into()
 }
 

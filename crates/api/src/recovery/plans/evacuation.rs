@@ -63,7 +63,7 @@ pub(super) async fn evacuate(
         request_id(&body.request_id).map_err(Refusal::from)?;
     }
     if let Some(relay) = relay {
-        return in_all_groups(context, &relay, &call).await.map(Response::new);
+        return evacuate_in_all_groups(context, &relay, &call).await.map(Response::new);
     }
 
     let result = if body.dry_run {
@@ -137,7 +137,7 @@ fn is_affected(view: &View, region: &RegionName, is_return: bool) -> bool {
 }
 
 /// Errors: no group accepted the request, and one error says it all.
-async fn in_all_groups(
+async fn evacuate_in_all_groups(
     context: &Context,
     relay: &Relay,
     call: &EvacuateCall,
@@ -147,7 +147,7 @@ async fn in_all_groups(
     let results = join_all(names.iter().map(|name| in_group(relay, call, name))).await;
     let groups = names.into_iter().zip(&results).map(|(group, result)| pb::GroupEvacuation {
         group,
-        ..result.as_ref().map_or_else(refused, Clone::clone)
+        ..result.as_ref().map_or_else(result_from_refusal, Clone::clone)
     });
     let groups: Vec<_> = groups.collect();
     let is_denied = |result: &Result<_, Status>| {
@@ -176,7 +176,7 @@ async fn in_group(
     Ok(pb::GroupEvacuation { emergency_request, ..response.groups.pop().unwrap_or_default() })
 }
 
-fn refused(status: &Status) -> pb::GroupEvacuation {
+fn result_from_refusal(status: &Status) -> pb::GroupEvacuation {
     let info = status.get_details_error_info();
     let (reason, mut details) = info.map(|info| (info.reason, info.metadata)).unwrap_or_default();
     if details.contains_key(UNAFFECTED) {

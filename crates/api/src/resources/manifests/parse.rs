@@ -76,7 +76,8 @@ fn from_text(request: &pb::ApplyManifestsRequest) -> Result<Vec<Manifest>, Vec<p
     let given = (!variables.is_empty()).then_some(variables.as_slice());
     let (parsed, used) =
         with_variables(given, || parse_untrusted(&request.manifests, Format::Yaml, &files));
-    let documents = parsed.map_err(|errors| errors.iter().map(located).collect::<Vec<_>>())?;
+    let documents =
+        parsed.map_err(|errors| errors.iter().map(error_with_location).collect::<Vec<_>>())?;
     // A mistyped name would silently leave a default in effect.
     match variables.iter().find(|(name, _)| !used.contains(name)) {
         Some((name, _)) => {
@@ -137,7 +138,7 @@ fn invalid(field: &str, problem: &str) -> pb::ManifestError {
     }
 }
 
-fn located(error: &ManifestError) -> pb::ManifestError {
+fn error_with_location(error: &ManifestError) -> pb::ManifestError {
     let (line, column) = error.position().unwrap_or_default();
     let (document, field) = match error {
         ManifestError::Impossible { number, error, .. } => (count(*number), error.field.clone()),

@@ -10,20 +10,20 @@ use crate::client::Client;
 /// Warns of a group without a quorum, and of zones whose delegation is outside the cluster.
 pub(crate) async fn host_change_warnings(client: &Client, region: &str) -> Vec<String> {
     let client = client.in_group(GLOBAL_NAME);
-    let Some(register) = register_with(&client, region).await else { return Vec::new() };
+    let Some(register) = read_register_for_region(&client, region).await else { return Vec::new() };
     warnings(&client, &register, region).await
 }
 
 /// Waits until a new host has its place in its region's group, and returns what is left to do.
 pub(crate) async fn settle_joined_host(client: &Client, region: &str, name: &str) -> Vec<String> {
     let client = client.in_group(GLOBAL_NAME);
-    let Some(register) = register_with(&client, region).await else { return Vec::new() };
+    let Some(register) = read_register_for_region(&client, region).await else { return Vec::new() };
     let late = await_member(&client, &register, region, name).await;
     late.into_iter().chain(warnings(&client, &register, region).await).collect()
 }
 
 /// Reads the register, if the region has a group.
-async fn register_with(client: &Client, region: &str) -> Option<Register> {
+async fn read_register_for_region(client: &Client, region: &str) -> Option<Register> {
     let register = Register::read(client, pb::Consistency::Stale).await.ok()?;
     register.group(region).is_some().then_some(register)
 }

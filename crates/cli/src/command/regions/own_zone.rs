@@ -66,7 +66,7 @@ pub(super) async fn give(
         }
         polling.pause().await;
     }
-    migration::give_to(fresh(client), zone.clone(), region.clone()).await?;
+    migration::move_to_region_group(fresh(client), zone.clone(), region.clone()).await?;
     let created = name_servers::create(&fresh(client).in_group(region.as_str()), zone).await?;
     note(&format!("the group of region {region} owns zone {zone}"));
     if let Some(warning) = name_servers::private_glue(&[created]) {

@@ -78,7 +78,7 @@ impl Joined {
         if !Arc::ptr_eq(&old.directory, &self.directory) {
             let (was, now) = (&old.directory.routes, &self.directory.routes);
             for apex in was.keys().chain(now.keys()).filter(|at| was.get(*at) != now.get(*at)) {
-                let view = self.view_of(&apex.to_wire()).or_else(|| self.delegating(apex));
+                let view = self.view_of(&apex.to_wire()).or_else(|| self.delegating_view(apex));
                 names.extend(view.into_iter().flat_map(|view| names_within(&view.answers, apex)));
                 names.extend(names_within(&answers, apex));
                 zones.insert(apex.clone());
@@ -105,7 +105,7 @@ impl Joined {
     fn data_of(&self, name: &DnsName) -> Option<Arc<NameAnswers>> {
         let in_zone = |name: &DnsName| self.view(self.directory.find(&name.to_wire())?);
         let Some(view) = in_zone(name) else {
-            return self.delegating(name)?.answers.names.get(name).cloned();
+            return self.delegating_view(name)?.answers.names.get(name).cloned();
         };
         let own = view.answers.names.get(name).cloned();
         let parent = name.parent().filter(|_| self.directory.routes.contains_key(name));
@@ -125,7 +125,7 @@ impl Joined {
     /// The global view, if it delegates a name whose zone this agent lacks.
     ///
     /// Without that delegation, a CNAME into the zone would end in the parent's NXDOMAIN.
-    fn delegating(&self, name: &DnsName) -> Option<&Arc<Published>> {
+    fn delegating_view(&self, name: &DnsName) -> Option<&Arc<Published>> {
         let global = self.views.get(&GroupId::GLOBAL)?;
         let parent = zone_of(&global.answers, name)?;
         let route = self.directory.routes.get(&parent.zone.name)?;

@@ -68,7 +68,9 @@ pub fn failing_checks<'a>(status: &'a ServiceStatus) -> Vec<FailingCheck<'a>> {
         let down = states_of(status, check).filter(|(endpoint, one)| {
             combine::degrades(&status.spec, (&one.check, one.verdict), endpoint.verdict)
         });
-        let Some((_, first)) = down.clone().next() else { return intermittent(status, check) };
+        let Some((_, first)) = down.clone().next() else {
+            return intermittent_failure_reason(status, check);
+        };
         let cause = usual_failure(&status.spec, first).unwrap_or_else(|| match check.kind {
             CheckKind::Heartbeat(_) => "no heartbeat".to_string(),
             _ => "last known result".to_string(),
@@ -80,7 +82,10 @@ pub fn failing_checks<'a>(status: &'a ServiceStatus) -> Vec<FailingCheck<'a>> {
 }
 
 /// Returns a check that fails some probes of endpoints that are up, with its highest ratio.
-fn intermittent<'a>(status: &'a ServiceStatus, check: &'a Check) -> Option<FailingCheck<'a>> {
+fn intermittent_failure_reason<'a>(
+    status: &'a ServiceStatus,
+    check: &'a Check,
+) -> Option<FailingCheck<'a>> {
     let failing = states_of(status, check).filter(|(endpoint, one)| {
         combine::is_intermittent(&status.spec, (&one.check, one.failure_percent), endpoint.verdict)
     });

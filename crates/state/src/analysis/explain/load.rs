@@ -17,7 +17,7 @@ pub(super) fn reasons(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
     let endpoints = status.endpoints.iter();
     let mut reasons: Vec<Reason> =
         endpoints.clone().filter_map(|one| flapping(status, one, now)).collect();
-    reasons.extend(endpoints.clone().filter(|one| one.ejected).map(ejected));
+    reasons.extend(endpoints.clone().filter(|one| one.ejected).map(ejection_reason));
     reasons.extend(endpoints.filter_map(|one| lowered(status, one)));
     if let Some(available) = status.shortage() {
         let text = format!("the serving endpoints can carry only {available}% of the traffic");
@@ -40,7 +40,7 @@ fn flapping(status: &ServiceStatus, endpoint: &EndpointStatus, now: Timestamp) -
     Some(reason.fact("hold_down_ms", hold_down.as_millis()).fact("until", until))
 }
 
-fn ejected(endpoint: &EndpointStatus) -> Reason {
+fn ejection_reason(endpoint: &EndpointStatus) -> Reason {
     let text = format!(
         "endpoint {} is ejected by failover.max_failure_percent until its probes pass reliably",
         endpoint.endpoint

@@ -37,7 +37,8 @@ pub fn predicted_outage_recovery(
         .pools
         .iter()
         .filter(|pool| status.selection.served.iter().any(|one| one.pool == pool.name));
-    let losses: Vec<_> = served.map(|pool| loss_of(view, status, site(pool))).collect();
+    let losses: Vec<_> =
+        served.map(|pool| site_loss_impact(view, status, site_name(pool))).collect();
     let budget_wait = losses.iter().map(|it| it.wait(&view.settings)).max().unwrap_or_default();
     let [_, commit, ..] = &mut recovery.terms;
     commit.worst += budget_wait;
@@ -66,17 +67,17 @@ pub fn predicted_outage_recovery(
 }
 
 /// Returns the region of a pool, or else its name.
-fn site(pool: &Pool) -> &str {
+fn site_name(pool: &Pool) -> &str {
     pool.region.as_ref().map_or(pool.name.as_str(), RegionName::as_str)
 }
 
 /// Returns the changes with which a service would compete if a site were lost.
-fn loss_of(view: &View, status: &ServiceStatus, lost: &str) -> SiteLoss {
+fn site_loss_impact(view: &View, status: &ServiceStatus, lost: &str) -> SiteLoss {
     let mut loss = SiteLoss::default();
     for other in view.services.values().take_while(|_| !view.settings.exempt_outages) {
         let active =
             other.spec.pools.iter().find(|it| Some(&it.name) == other.selection.active.as_ref());
-        loss.add(&other.spec, active, |pool, _| site(pool) == lost);
+        loss.add(&other.spec, active, |pool, _| site_name(pool) == lost);
     }
     match status.selection.active {
         Some(_) => SiteLoss { removals: 0, ..loss },

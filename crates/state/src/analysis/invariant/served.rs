@@ -48,12 +48,14 @@ impl Served {
     pub fn commit(&mut self, node: AgentId, view: &View) {
         for (id, status) in view.services.iter() {
             let epochs = self.committed.entry(id.clone()).or_default();
-            let selections =
-                epochs.entry(status.epoch).or_insert_with(|| selections_of(status).collect());
+            let selections = epochs
+                .entry(status.epoch)
+                .or_insert_with(|| service_and_region_selections(status).collect());
             // The addresses of host names can change within an epoch.
-            let with_names = (!status.hosts.0.is_empty()).then(|| selections_of(status));
+            let with_names =
+                (!status.hosts.0.is_empty()).then(|| service_and_region_selections(status));
             for selection in with_names.into_iter().flatten() {
-                let selection = flattened(selection, &status.hosts);
+                let selection = flatten_host_names(selection, &status.hosts);
                 if !selections.contains(&selection) {
                     selections.push(selection);
                 }
@@ -85,7 +87,7 @@ impl Served {
 }
 
 /// Returns the selection of a service, and after it the routes of regions.
-fn selections_of(status: &ServiceStatus) -> impl Iterator<Item = Selection> {
+fn service_and_region_selections(status: &ServiceStatus) -> impl Iterator<Item = Selection> {
     let usual = &*status.selection;
     let routes = status.rerouting.routes.values();
     let routes = routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
@@ -93,7 +95,7 @@ fn selections_of(status: &ServiceStatus) -> impl Iterator<Item = Selection> {
 }
 
 /// Replaces the host names of a selection by their committed addresses.
-fn flattened(selection: Selection, hosts: &Hosts) -> Selection {
+fn flatten_host_names(selection: Selection, hosts: &Hosts) -> Selection {
     let mut served = Vec::new();
     for family in AddressFamily::ALL {
         for one in selection.served_to(family, hosts) {

@@ -140,7 +140,7 @@ impl<'a> ClusterFacts<'a> {
         let pause = service.records.iter().find(|it| it.effect == IntentEffect::HoldAll);
         let forced_up = served
             .iter()
-            .filter_map(|it| service.forcing(&it.pool, &it.endpoint))
+            .filter_map(|it| service.forced_health_record(&it.pool, &it.endpoint))
             .find(|record| record.effect == IntentEffect::ForceUp);
         let is_stale = |it: &Served| health_of(status, &it.endpoint).is_some_and(|it| it.stale);
         let blocked = status.blocked.as_ref().map(|blocked| blocked.reason);
@@ -200,7 +200,7 @@ struct Candidate<'s, 'r> {
 
 impl<'s> Candidate<'s, '_> {
     /// Returns the record that forces the health of an endpoint.
-    fn forcing(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
+    fn forced_health_record(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
         self.records.iter().rfind(|record| {
             matches!(record.effect, IntentEffect::ForceUp | IntentEffect::ForceDown)
                 && record.selector.covers(pool, endpoint)
@@ -211,7 +211,7 @@ impl<'s> Candidate<'s, '_> {
         if self.status.writer.as_ref().is_some_and(|writer| writer.is_behind(&endpoint.name)) {
             return false;
         }
-        match self.forcing(&pool.name, &endpoint.name) {
+        match self.forced_health_record(&pool.name, &endpoint.name) {
             Some(record) => record.effect == IntentEffect::ForceUp,
             None => health_of(self.status, &endpoint.name).is_some_and(|health| {
                 health.verdict == Verdict::Up && health.role != Some(EndpointRole::Lagging)

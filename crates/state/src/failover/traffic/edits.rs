@@ -77,7 +77,7 @@ impl<'a> Planner<'a> {
             && !is_outranked
             && (name.is_some() || usual.name == first.name)
         {
-            return self.return_to(first, usual.name != first.name);
+            return self.edits_to_return_to_pool(first, usual.name != first.name);
         }
         self.check_fit(target)?;
         let mut edits = TrafficEdits {
@@ -97,7 +97,8 @@ impl<'a> Planner<'a> {
             edits.ended.remove(kept);
             return Ok(edits);
         }
-        let mut left = [usual].into_iter().chain(self.serving()).chain(self.pools.iter().copied());
+        let mut left =
+            [usual].into_iter().chain(self.serving_pool()).chain(self.pools.iter().copied());
         if let Some(left) = left.find(|pool| pool.name != target.name) {
             edits.created = Some(self.new_drain(Scope::Pool(left.name.clone()), &edits));
         }
@@ -109,13 +110,17 @@ impl<'a> Planner<'a> {
         let first = self.first_pool()?;
         let usual = self.usual_pool().unwrap_or(first);
         if self.is_serving(usual) && self.failovers_and_pins().is_empty() {
-            self.return_to(first, true)
+            self.edits_to_return_to_pool(first, true)
         } else {
-            self.return_to(usual, false)
+            self.edits_to_return_to_pool(usual, false)
         }
     }
 
-    fn return_to(&self, target: &Pool, ends_placement: bool) -> Result<TrafficEdits, Rejection> {
+    fn edits_to_return_to_pool(
+        &self,
+        target: &Pool,
+        ends_placement: bool,
+    ) -> Result<TrafficEdits, Rejection> {
         self.check_no_duration("a return to the preferred pool")?;
         self.check_fit(target)?;
         let is_home = self.service.automatic.active.as_ref() == Some(&target.name);
@@ -216,11 +221,14 @@ impl<'a> Planner<'a> {
     /// Returns the pool that serves if all are healthy, and only a plan steers the service.
     fn usual_pool(&self) -> Option<&'a Pool> {
         self.pools.iter().copied().min_by_key(|pool| {
-            (self.plan_does(IntentEffect::Avoid, pool), !self.plan_does(IntentEffect::Prefer, pool))
+            (
+                self.has_plan_override(IntentEffect::Avoid, pool),
+                !self.has_plan_override(IntentEffect::Prefer, pool),
+            )
         })
     }
 
-    fn plan_does(&self, effect: IntentEffect, pool: &Pool) -> bool {
+    fn has_plan_override(&self, effect: IntentEffect, pool: &Pool) -> bool {
         let mut planned = self.records.iter().filter(|it| it.precedence() == Precedence::Plan);
         planned.any(|record| record.effect == effect && record.selector.covers_pool(&pool.name))
     }
@@ -232,7 +240,7 @@ impl<'a> Planner<'a> {
         let next_writer =
             self.service.next_writer_pool().and_then(|it| self.service.pool_named(it));
         let has_left = |pool: &&Pool| pool.name != usual.name || pool.name != self.pools[0].name;
-        if let Some(pool) = next_writer.or(self.serving()).filter(has_left).filter(is_fit) {
+        if let Some(pool) = next_writer.or(self.serving_pool()).filter(has_left).filter(is_fit) {
             return Ok(pool);
         }
         let serving = self.service.selection.active.as_ref();
@@ -371,7 +379,7 @@ impl<'a> Planner<'a> {
             .collect()
     }
 
-    fn serving(&self) -> Option<&'a Pool> {
+    fn serving_pool(&self) -> Option<&'a Pool> {
         self.service.pool_named(self.service.selection.active.as_ref()?)
     }
 

@@ -53,7 +53,7 @@ impl PlanCheck {
 }
 
 /// Finds the DNS providers that would not accept a move.
-fn judge_providers(check: &mut PlanCheck, data: &Snapshot, moves: &[Move<'_>]) {
+fn check_dns_providers(check: &mut PlanCheck, data: &Snapshot, moves: &[Move<'_>]) {
     for delivery in moves.iter().flat_map(|one| &one.service.deliveries) {
         if let Some(why) = delivery.failover_obstacle(&data.failing_providers) {
             let problem = format!("DNS provider {} would not follow: {why}", delivery.provider);
@@ -116,7 +116,7 @@ impl State {
             }
         }
         judge_answers(&mut check, answers);
-        judge_providers(&mut check, data, moves);
+        check_dns_providers(&mut check, data, moves);
         judge_agents(&mut check, data, plan, &edit);
         if check.urgent {
             judge_times(&mut check, data, name, plan, moves);

@@ -56,7 +56,7 @@ fn ending_by(run: &PlanRun) -> Option<Ending> {
 }
 
 /// Explains why the leader's DNS queries did not confirm a recovery.
-fn why_unconfirmed(run: &DrillRun) -> String {
+fn explain_unconfirmed_recovery(run: &DrillRun) -> String {
     match &run.spec.fault.dns {
         Some(agent) => format!(
             "DNS was not confirmed to work without agent {agent}; every zone needs another name \
@@ -98,7 +98,7 @@ impl State {
     /// Returns what a real outage like the drill's would ask of the group's limits.
     ///
     /// A drill uses no budget itself, because a real outage may need it.
-    fn loss_of(&self, run: &DrillRun) -> SiteLoss {
+    fn simulated_outage_impact(&self, run: &DrillRun) -> SiteLoss {
         let mut loss = SiteLoss::default();
         if self.data.logic_version < BUDGETS_BY_TIER {
             return loss;
@@ -123,7 +123,7 @@ impl State {
             } else if self.is_complete(&run)
                 && self.data.at >= run.deadline().min(self.held_until(&run))
             {
-                let ending = judged(&run, self.loss_of(&run), &self.data.settings);
+                let ending = judged(&run, self.simulated_outage_impact(&run), &self.data.settings);
                 self.revert_drill(work, &mut run, ending);
             }
         } else {
@@ -269,7 +269,7 @@ impl State {
     }
 
     /// Describes the first service of a drill whose answer a DNS provider lacks.
-    pub(super) fn undelivered_in(&self, run: &DrillRun) -> Option<String> {
+    pub(super) fn describe_undelivered_answer(&self, run: &DrillRun) -> Option<String> {
         run.services.keys().find_map(|id| {
             let delivery = self.data.services.get(id)?.undelivered()?;
             Some(format!("{id}: {}", lag_note(delivery, &self.data.failing_providers)))
@@ -287,9 +287,9 @@ impl State {
                 format!("run {} of plan {} was {}", plan.id, plan.plan, plan.state.label())
             }
             (None, _) if self.awaits_detection() => self.why_undetected(run),
-            (None, DrillStage::Propagating) => {
-                self.undelivered_in(run).unwrap_or_else(|| why_unconfirmed(run))
-            }
+            (None, DrillStage::Propagating) => self
+                .describe_undelivered_answer(run)
+                .unwrap_or_else(|| explain_unconfirmed_recovery(run)),
             (None, _) if run.agent.is_some() && run.times.detected_at.is_none() => {
                 "the group had not noticed that the agent is gone".into()
             }

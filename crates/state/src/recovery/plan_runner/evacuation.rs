@@ -175,7 +175,7 @@ impl State {
         if !turn.undo
             && let Some((service, target)) = self.data.services.get(&id).zip(turn.target_mut())
         {
-            service.correct(target);
+            service.correct_expected_pool(target);
         }
         Progress::Done
     }
@@ -245,7 +245,9 @@ impl State {
                 };
                 Some((id.clone(), why.to_string()))
             };
-            let Some(list) = list_of(&run.left_out.iter().filter_map(refusal).collect()) else {
+            let Some(list) =
+                format_service_list(&run.left_out.iter().filter_map(refusal).collect())
+            else {
                 return state;
             };
             run.note = format!(
@@ -258,9 +260,9 @@ impl State {
         let services =
             run.targets.keys().chain(immovable).filter_map(|id| self.data.services.get(id));
         let remaining: BTreeMap<ServiceId, String> = services
-            .filter_map(|it| Some((it.spec.id.clone(), it.why_still_in(&region)?)))
+            .filter_map(|it| Some((it.spec.id.clone(), it.reason_not_evacuated(&region)?)))
             .collect();
-        let Some(list) = list_of(&remaining) else { return state };
+        let Some(list) = format_service_list(&remaining) else { return state };
         run.note = format!(
             "region {region} is evacuated, but these services stay until they can move: {list}"
         );
@@ -324,12 +326,12 @@ impl State {
                 let awaited = awaited.filter(|_| before.is_served_from(region));
                 let awaited =
                     awaited.map(|it| IntentObstacle::Dependency(it.service.clone()).to_string());
-                if let Some(why) = awaited.or_else(|| after.why_still_in(region)) {
+                if let Some(why) = awaited.or_else(|| after.reason_not_evacuated(region)) {
                     remaining.insert(id.clone(), why);
-                    before.correct(target);
+                    before.correct_expected_pool(target);
                     continue;
                 }
-                after.correct(target);
+                after.correct_expected_pool(target);
                 let verb = if after.selection.same_answer(&before.selection) {
                     "stay on"
                 } else {
@@ -341,8 +343,8 @@ impl State {
                 wave,
                 step: step.name().into(),
                 kind: step.r#type,
-                would: list_of(&moves).unwrap_or_else(|| "move nothing yet".into()),
-                problem: list_of(&remaining),
+                would: format_service_list(&moves).unwrap_or_else(|| "move nothing yet".into()),
+                problem: format_service_list(&remaining),
             }));
             stuck.extend(remaining);
         }
@@ -360,7 +362,7 @@ impl ServiceState {
     }
 
     /// Replaces the pool that a run expected by the one that serves.
-    fn correct(&self, target: &mut RunTarget) {
+    fn correct_expected_pool(&self, target: &mut RunTarget) {
         if let Some(serving) = &self.selection.active {
             target.to = serving.clone();
             target.from.retain(|pool| pool != serving);
@@ -368,7 +370,7 @@ impl ServiceState {
     }
 
     /// Returns why the service is still answered from an evacuated region, if it is.
-    fn why_still_in(&self, region: &RegionName) -> Option<String> {
+    fn reason_not_evacuated(&self, region: &RegionName) -> Option<String> {
         let record = self.evacuation_record(region)?;
         match record.status(&self.guidance.intents, &self.spec, &self.selection) {
             IntentStatus::Effective => None,
@@ -383,7 +385,7 @@ impl ServiceState {
 }
 
 /// Returns the first services with their texts; `None` if there are none.
-fn list_of(services: &BTreeMap<ServiceId, String>) -> Option<String> {
+fn format_service_list(services: &BTreeMap<ServiceId, String>) -> Option<String> {
     let named = services.iter().take(MAX_NAMED).map(|(id, text)| format!("{id}: {text}"));
     let mut parts: Vec<String> = named.collect();
     if services.len() > MAX_NAMED {

@@ -26,7 +26,7 @@ enum Change {
 }
 
 impl Change {
-    fn of_order(order: &Order) -> Option<Self> {
+    fn from_order(order: &Order) -> Option<Self> {
         match order {
             Order::Drain(scope) => Some(Self::Leave([scope.clone()].into())),
             Order::Pin(pool) => Some(Self::GoTo(pool.clone())),
@@ -36,9 +36,9 @@ impl Change {
         }
     }
 
-    fn of_request(request: &SteerRequest) -> Option<Self> {
+    fn from_request(request: &SteerRequest) -> Option<Self> {
         match request {
-            SteerRequest::Order { order, .. } => Self::of_order(order),
+            SteerRequest::Order { order, .. } => Self::from_order(order),
             SteerRequest::Move { goal, .. } => Some(match goal {
                 TrafficGoal::Drain(scope) => Self::Leave([scope.clone()].into()),
                 TrafficGoal::Failover(Some(pool)) => Self::GoTo(pool.clone()),
@@ -83,11 +83,11 @@ impl State {
     /// Returns what a command does to each service; `None` if it moves no traffic or is invalid.
     fn traffic_changes(&self, command: &Command) -> Option<Vec<(ServiceId, Change)>> {
         let (id, change) = match command {
-            Command::SetOverride { service, order, .. } => (service, Change::of_order(order)?),
-            Command::Steer { service, request, .. } => (service, Change::of_request(request)?),
+            Command::SetOverride { service, order, .. } => (service, Change::from_order(order)?),
+            Command::Steer { service, request, .. } => (service, Change::from_request(request)?),
             Command::ClearOverride { id, .. } => {
                 let ended = self.data.overrides.get(id)?;
-                (&ended.service, Change::of_order(&ended.order).and(Some(Change::Return))?)
+                (&ended.service, Change::from_order(&ended.order).and(Some(Change::Return))?)
             }
             Command::StartRun(request) => return self.changes_of_run(&request.of),
             // An open run was admitted, and must be able to turn back.

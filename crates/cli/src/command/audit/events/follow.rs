@@ -11,7 +11,7 @@ use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 use tonic::metadata::MetadataValue;
 
-use crate::client::{Client, audit, certificate_serial, renewal_of};
+use crate::client::{Client, audit, await_certificate_renewal, certificate_serial};
 use crate::clock;
 use crate::command::audit::list;
 use crate::events::line;
@@ -120,7 +120,7 @@ async fn stream(
         last: if place.shown.is_some() { 0 } else { place.last },
     };
     let serial = certificate_serial(client);
-    let mut renewed = pin!(renewal_of(serial.as_ref(), client));
+    let mut renewed = pin!(await_certificate_renewal(serial.as_ref(), client));
     let opened = client.call("follow the audit chain", async |channel| {
         // `await_member_lag` leaves a stale member, but only for one that has a quorum.
         let mut request = client.request(message.clone());

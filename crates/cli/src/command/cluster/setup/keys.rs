@@ -51,11 +51,11 @@ pub(super) fn generate(files: &Files<'_>, authority: &Authority) -> Result<Clust
 pub(super) fn load(dir: &Path) -> Result<ClusterKeys, Failure> {
     let trusted = read(dir, files::CA)?;
     let authority = Authority::load(&trusted, &read(dir, files::CA_KEY)?)
-        .map_err(|why| unusable(dir, files::CA_KEY, why))?;
+        .map_err(|why| unusable_key_error(dir, files::CA_KEY, why))?;
     let mut overrides = None;
     if dir.join(OVERRIDE_KEY).exists() {
         let key = OfflineKey::read(read(dir, OVERRIDE_KEY)?.as_bytes());
-        overrides = Some(key.map_err(|why| unusable(dir, OVERRIDE_KEY, why))?.public());
+        overrides = Some(key.map_err(|why| unusable_key_error(dir, OVERRIDE_KEY, why))?.public());
     }
     Ok(ClusterKeys { authority, trusted, backup: for_backups(dir)?, overrides })
 }
@@ -63,17 +63,17 @@ pub(super) fn load(dir: &Path) -> Result<ClusterKeys, Failure> {
 /// Reads the keys that open backups. File modes are not checked, because offline media may have none.
 pub(super) fn for_backups(dir: &Path) -> Result<DecryptionKeys, Failure> {
     let sealing = SealingKeys::of_text(read(dir, files::SEALING_KEY)?.as_bytes());
-    let sealing =
-        sealing.ok_or_else(|| unusable(dir, files::SEALING_KEY, "it is not a sealing key"))?;
+    let sealing = sealing
+        .ok_or_else(|| unusable_key_error(dir, files::SEALING_KEY, "it is not a sealing key"))?;
     let identity = Vec::from_iter(Some(dir.join(BACKUP_KEY)).filter(|file| file.exists()));
     Ok(DecryptionKeys { sealing, ..Keys { identity, ..Keys::default() }.openers()? })
 }
 
 fn read(dir: &Path, name: &str) -> Result<String, Failure> {
-    holdfast_host::saved::read(&dir.join(name)).map_err(|why| unusable(dir, name, why))
+    holdfast_host::saved::read(&dir.join(name)).map_err(|why| unusable_key_error(dir, name, why))
 }
 
-fn unusable(dir: &Path, name: &str, why: impl std::fmt::Display) -> Failure {
+fn unusable_key_error(dir: &Path, name: &str, why: impl std::fmt::Display) -> Failure {
     Failure::error(format!("cannot use {}: {why}", dir.join(name).display())).next(
         "set --keys to your copy of the directory keep-offline, which `holdfast init` created",
     )

@@ -20,7 +20,7 @@ const UNIT_FILE: &str = "/etc/systemd/system/holdfast.service";
 const DROP_INS: &str = "/etc/systemd/system/holdfast.service.d";
 
 /// Returns the reason if this command cannot manage the service.
-fn unmanaged(files: &Files<'_>) -> Option<&'static str> {
+fn reason_not_manageable(files: &Files<'_>) -> Option<&'static str> {
     let reasons = [
         (files.args.no_systemd, "--no-systemd was given"),
         (
@@ -35,7 +35,8 @@ fn unmanaged(files: &Files<'_>) -> Option<&'static str> {
 
 /// Whether the service runs, and this command can stop it.
 pub(super) fn is_active(files: &Files<'_>) -> bool {
-    unmanaged(files).is_none() && run("systemctl", &["is-active", "holdfast.service"]).is_ok()
+    reason_not_manageable(files).is_none()
+        && run("systemctl", &["is-active", "holdfast.service"]).is_ok()
 }
 
 pub(super) fn stop() -> Result<(), Failure> {
@@ -44,7 +45,7 @@ pub(super) fn stop() -> Result<(), Failure> {
 
 /// Starts the agent. Returns the reason if the operator has to start it instead.
 pub(super) fn start(files: &Files<'_>) -> Result<Option<&'static str>, Failure> {
-    if let Some(why) = unmanaged(files) {
+    if let Some(why) = reason_not_manageable(files) {
         return Ok(Some(why));
     }
     progress("starting holdfast.service");

@@ -48,7 +48,7 @@ pub(super) async fn serve(
             false => extend_declared(client, &name, &own, members).await?,
         };
         let Some(zone) = zone else { continue };
-        if lacks(&zone, &own) {
+        if lacks_name_server(&zone, &own) {
             warnings.push(format!(
                 "{agent} is not a name server of {name}: {} is in use, or the zone has enough \
                  name servers; see `holdfast zone get {name}`",
@@ -60,7 +60,7 @@ pub(super) async fn serve(
     Ok((zones, warnings))
 }
 
-fn lacks(zone: &Zone, own: &NameServer) -> bool {
+fn lacks_name_server(zone: &Zone, own: &NameServer) -> bool {
     let is_own = |server: &NameServer| {
         server.name == own.name && server.addresses.iter().any(|one| own.addresses.contains(one))
     };
@@ -76,7 +76,7 @@ async fn await_derived(
 ) -> Result<Zone, Failure> {
     loop {
         let zone = served(&get(client, name).await?)?;
-        if !lacks(&zone, own) || polling.is_over() {
+        if !lacks_name_server(&zone, own) || polling.is_over() {
             return Ok(zone);
         }
         polling.pause().await;

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::client::{Client, certificate_serial, passes_over, registry, renewal_of};
+use crate::client::{Client, await_certificate_renewal, certificate_serial, passes_over, registry};
 use crate::command::access;
 use crate::command::failover::service;
 use crate::exit::Exit;
@@ -299,7 +299,7 @@ impl Beats {
                 Answered::Accepted(wait) => {
                     self.accepted = true;
                     let pause = wait.saturating_sub(sent.elapsed());
-                    let renewal = renewal_of(self.serial.as_ref(), client);
+                    let renewal = await_certificate_renewal(self.serial.as_ref(), client);
                     if tokio::time::timeout(pause, renewal).await.is_ok() {
                         return Ok(End::Renewed);
                     }

@@ -55,7 +55,7 @@ pub(super) async fn run(args: &Args, hook: &Path, client: Client) -> Outcome {
         _ = interrupt.recv() => {}
         never = runner.run() => match never {},
     }
-    outcome_of(stop(&mut child).await.map_err(cannot)?)
+    outcome_from_exit_status(stop(&mut child).await.map_err(cannot)?)
 }
 
 async fn stop(child: &mut Child) -> io::Result<ExitStatus> {
@@ -66,7 +66,7 @@ async fn stop(child: &mut Child) -> io::Result<ExitStatus> {
 }
 
 /// Passes on the child's exit code. The child has printed its own error.
-fn outcome_of(status: ExitStatus) -> Outcome {
+fn outcome_from_exit_status(status: ExitStatus) -> Outcome {
     [Exit::Success, Exit::Error, Exit::Blocked, Exit::Unavailable, Exit::Denied]
         .into_iter()
         .find(|exit| status.code() == Some(exit.code().into()))

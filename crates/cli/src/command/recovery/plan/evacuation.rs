@@ -35,7 +35,7 @@ pub(crate) async fn evacuate(
         dry_run: args.dry_run || !session.options.yes,
         ..Default::default()
     };
-    let mut groups = match in_all_groups(&client, what, &message).await {
+    let mut groups = match evacuate_in_all_groups(&client, what, &message).await {
         Err(failure) if failure.is_unsupported() => {
             let others = client.other_groups().join(", ");
             if !others.is_empty() {
@@ -60,13 +60,13 @@ pub(crate) async fn evacuate(
         let group = client.group().map(|name| format!(" for the services of group {name}"));
         session.confirm(&format!("{what}{}", group.unwrap_or_default()))?;
         message.dry_run = false;
-        groups = in_all_groups(&client, what, &message).await?;
+        groups = evacuate_in_all_groups(&client, what, &message).await?;
     }
     report.print(&groups).await
 }
 
 /// Sends the request. If the agent cannot reach a group, tries that group through the others.
-async fn in_all_groups(
+async fn evacuate_in_all_groups(
     client: &Client,
     what: &str,
     message: &pb::EvacuateRegionRequest,
@@ -110,7 +110,7 @@ struct Report<'a> {
 impl Report<'_> {
     async fn print(&self, groups: &[pb::GroupEvacuation]) -> Outcome {
         if let [only] = groups {
-            let own = self.session_of(&only.group);
+            let own = self.buffered_group_session(&only.group);
             let outcome = self.group(&own, only).await;
             own.out.release()?;
             return outcome;
@@ -126,7 +126,7 @@ impl Report<'_> {
         let mut overall = Ok(Exit::Success);
         for result in groups {
             let name = &result.group;
-            let own = self.session_of(name);
+            let own = self.buffered_group_session(name);
             let outcome = self.group(&own, result).await;
             let mut part = GroupPart::of(name.clone(), &own.out);
             let outcome = outcome.map_err(|failure| {
@@ -144,7 +144,7 @@ impl Report<'_> {
     }
 
     /// Returns a session that holds its pages back, and whose advice names the group if it must.
-    fn session_of(&self, group: &str) -> Session {
+    fn buffered_group_session(&self, group: &str) -> Session {
         let mut own = self.session.holding(self.client.in_group(group));
         if self.client.sole_group().is_some() {
             own.out.aims_advice = true;
@@ -157,9 +157,8 @@ impl Report<'_> {
     /// Prints the result of one group to its session.
     async fn group(&self, own: &Session, result: &pb::GroupEvacuation) -> Outcome {
         if let Some(error) = &result.error {
-            return Err(
-                Failure::refused(self.what, &status_of(error)).request(self.client.request_id())
-            );
+            return Err(Failure::refused(self.what, &status_from_group_error(error))
+                .request(self.client.request_id()));
         }
         if let Some(preview) = &result.preview {
             return own.finish(&render::preview(preview));
@@ -193,7 +192,7 @@ impl Report<'_> {
     }
 }
 
-fn status_of(error: &pb::GroupError) -> Status {
+fn status_from_group_error(error: &pb::GroupError) -> Status {
     let next_step = Some(error.next_step.clone()).filter(|step| !step.is_empty());
     let facts: HashMap<_, _> =
         next_step.map(|step| ("next_step".to_owned(), step)).into_iter().collect();

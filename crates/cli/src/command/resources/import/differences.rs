@@ -15,45 +15,45 @@ pub(super) struct Difference {
     pub(super) reason: &'static str,
 }
 
-struct Rule {
+struct DifferenceRule {
     /// Takes a check, or a step of a transaction, as its manifest has it.
     affects: fn(&Value) -> bool,
     reason: &'static str,
 }
 
-const EVERY_SOURCE: &[Rule] = &[
-    Rule {
+const EVERY_SOURCE: &[DifferenceRule] = &[
+    DifferenceRule {
         affects: is_probe,
         reason: "a quorum of observers decides, after `fall` consecutive failures",
     },
-    Rule {
+    DifferenceRule {
         affects: is_probe,
         reason: "the result is unknown if the observer has no route to the target, or if the \
                  target is a loopback address and probe.allow_loopback is not set",
     },
-    Rule {
+    DifferenceRule {
         affects: is_http,
         reason: "requests use HTTP/1.1 and Holdfast's User-Agent, unless the check sets others",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| has_any_field(check, &["/tls", "/follow_redirects"]),
         reason: "TLS fails if the server has only CBC ciphers or a 1024-bit RSA key",
     },
-    Rule {
+    DifferenceRule {
         affects: reads_body,
         reason: "the body is decompressed and its charset is decoded; one that is longer than \
                  max_body_bytes can make the result unknown",
     },
-    Rule {
+    DifferenceRule {
         affects: has_pattern,
         reason: "in a pattern, a byte that is not UTF-8 matches `.*`, but not a single `.`",
     },
-    Rule {
+    DifferenceRule {
         affects: can_lose_data_in_redirect,
         reason: "a redirect to another origin, even from HTTP to HTTPS, drops credentials, the \
                  body and most headers; give the check its final URL",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| {
             has_any_field(check, &["/proxy", "/oauth2"]) || has_client_certificate(check)
         },
@@ -62,32 +62,32 @@ const EVERY_SOURCE: &[Rule] = &[
     },
 ];
 
-const GATUS: &[Rule] = &[
-    Rule {
+const GATUS: &[DifferenceRule] = &[
+    DifferenceRule {
         affects: is_probe,
         reason: "a failed connection always fails the check; Gatus passes it if all conditions \
                  hold, as `[STATUS] < 400` does",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| has_any_field(check, &["/max_header_latency"]),
         reason: "[RESPONSE_TIME] includes opening a connection; Gatus reuses connections",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| has_assertion_on(check, &["json ", "length "]),
         reason: "a condition on a JSON field fails if the body is not JSON; Gatus treats the \
                  field as absent",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| uses_operator(check, &[" < ", " <= ", " > ", " >= "]),
         reason: "`<` and `>` compare fractions, and fail on anything but a number; Gatus drops \
                  fractions, and treats other values as 0",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| assertions(check).any(|text| text.ends_with(" != null")),
         reason: "`has(…) == true` also fails on the string \"null\"",
     },
-    Rule { affects: searches_text, reason: "`/` counts in pat(); Gatus ignores it" },
-    Rule {
+    DifferenceRule { affects: searches_text, reason: "`/` counts in pat(); Gatus ignores it" },
+    DifferenceRule {
         affects: |check| {
             has_assertion_on(check, &["answer "])
                 || (check["websocket"] == true && expects_reply(check))
@@ -96,36 +96,36 @@ const GATUS: &[Rule] = &[
     },
 ];
 
-const ASSUMED_SCRAPE_TIMEOUT: &Rule = &Rule {
+const ASSUMED_SCRAPE_TIMEOUT: &DifferenceRule = &DifferenceRule {
     affects: is_probe,
     reason: "the exporter's timeout depends on Prometheus's scrape_timeout, which is assumed to \
              be 10s; pass yours with --scrape-timeout",
 };
 
-const BLACKBOX: &[Rule] = &[
-    Rule {
+const BLACKBOX: &[DifferenceRule] = &[
+    DifferenceRule {
         affects: |check| is_http(check) && !reads_body(check),
         reason: "without a condition on the body, a body that stalls or is cut off passes; the \
                  exporter fails it",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| has_assertion_on(check, &["header Content-Encoding contains "]),
         reason: "compression requires a Content-Encoding header; the exporter only requires a \
                  body that it can decompress",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| check["type"] == "tcp" && expects_reply(check),
         reason: "a line without a newline is matched once the server stops sending; the exporter \
              waits for the newline",
     },
-    Rule {
+    DifferenceRule {
         affects: |check| check["type"] == "dns" && check["transport"] != "tcp",
         reason: "a query whose answer is too large for UDP is repeated over TCP; the exporter \
                  tests the truncated answer",
     },
 ];
 
-const GDNSD: &[Rule] = &[Rule {
+const GDNSD: &[DifferenceRule] = &[DifferenceRule {
     affects: is_probe,
     reason: "unhealthy endpoints are served only if all are down; by default, gdnsd serves them \
              once fewer than half are up",
@@ -133,7 +133,7 @@ const GDNSD: &[Rule] = &[Rule {
 
 /// Returns the differences that can affect at least one of these Service manifests.
 pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
-    let specific: &[Rule] = match source {
+    let specific: &[DifferenceRule] = match source {
         Source::Gatus(_) => GATUS,
         Source::Blackbox { .. } => BLACKBOX,
         Source::Gdnsd(_) => GDNSD,
@@ -153,7 +153,7 @@ pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
     differences
 }
 
-fn is_affected(manifest: &Value, rule: &Rule) -> bool {
+fn is_affected(manifest: &Value, rule: &DifferenceRule) -> bool {
     array_items(&manifest["spec"]["checks"]).any(|check| {
         let steps = array_items(&check["steps"]).chain(array_items(&check["cleanup"]));
         steps.chain([check]).any(rule.affects)

@@ -66,7 +66,7 @@ fn service<'a>(
     }
     let policy = match plugin.key.as_str() {
         "weighted" => json!("weighted"),
-        _ => steering(&mut draft, &layout, order),
+        _ => steering_policy(&mut draft, &layout, order),
     };
     for (pool, count) in layout.min_up.iter().filter(|(_, count)| **count > 1) {
         if policy.is_null() {
@@ -80,7 +80,7 @@ fn service<'a>(
 }
 
 /// Returns the policy for datacenters; null if plain failover expresses it.
-fn steering(draft: &mut Draft<'_>, layout: &Layout<'_>, order: Order) -> Value {
+fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: Order) -> Value {
     let then = layout.members.iter().any(|member| member.weight.is_some()).then_some("weighted");
     let mut pools = BTreeSet::new();
     let mut unweighted = layout.members.iter().filter(|member| member.weight.is_none());

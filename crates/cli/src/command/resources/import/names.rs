@@ -11,7 +11,7 @@ fn words(text: &str, is_of_word: fn(&char) -> bool) -> Vec<&str> {
 
 /// Returns a valid name that resembles the text.
 pub(super) fn slug(text: &str) -> String {
-    if let Some(encoded) = internationalized(text) {
+    if let Some(encoded) = punycode_label(text) {
         return encoded;
     }
     let mut name = words(text, char::is_ascii_alphanumeric).join("-").to_ascii_lowercase();
@@ -20,7 +20,7 @@ pub(super) fn slug(text: &str) -> String {
 }
 
 /// Returns the text as a DNS label in Punycode, if ASCII would lose one of its words.
-fn internationalized(text: &str) -> Option<String> {
+fn punycode_label(text: &str) -> Option<String> {
     let words = words(text, |one| one.is_alphanumeric());
     let is_lost =
         |word: &&str| !word.is_ascii() && !word.bytes().any(|it| it.is_ascii_alphabetic());

@@ -95,7 +95,11 @@ pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Resu
 }
 
 /// Moves a zone to a region's group without asking, and waits for it.
-pub(crate) async fn give_to(client: Client, zone: DnsName, to: RegionName) -> Result<(), Failure> {
+pub(crate) async fn move_to_region_group(
+    client: Client,
+    zone: DnsName,
+    to: RegionName,
+) -> Result<(), Failure> {
     let args = MoveArgs { zone, to, dry_run: false, reclaim: false };
     Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
 }

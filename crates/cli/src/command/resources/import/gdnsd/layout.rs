@@ -67,11 +67,11 @@ fn owner<'a>(scope: &Scope<'a>, key: &str) -> &'a Node {
     scope.iter().copied().find(|level| level.at(key).is_some()).unwrap_or(scope[0])
 }
 
-fn inside<'a>(node: &'a Node, scope: &Scope<'a>) -> Vec<&'a Node> {
+fn nested_scope<'a>(node: &'a Node, scope: &Scope<'a>) -> Vec<&'a Node> {
     [node].into_iter().chain(scope.iter().copied()).collect()
 }
 
-fn nested(prefix: &str, name: &str) -> String {
+fn nested_name(prefix: &str, name: &str) -> String {
     format!("{prefix} {name}").trim().to_owned()
 }
 
@@ -154,8 +154,8 @@ impl<'a> Layout<'a> {
             ));
         }
         let node = datacenter(scope, name).ok_or_else(|| format!("its dcmap lacks {name}"))?;
-        let scope = inside(node, scope);
-        let prefix = nested(prefix, name);
+        let scope = nested_scope(node, scope);
+        let prefix = nested_name(prefix, name);
         let inherited = owner(&scope, "plugin").text("plugin").filter(|plugin| *plugin != parent);
         let inherited = inherited.unwrap_or("multifo");
         let Some(reference) = node.value().filter(|text| text.starts_with(['%', '!'])) else {
@@ -184,7 +184,7 @@ impl<'a> Layout<'a> {
             families.push(resource);
         }
         for family in families {
-            let scope = inside(family, scope);
+            let scope = nested_scope(family, scope);
             owner(&scope, "multi").ignore_if("multi", "false");
             owner(&scope, "ignore_health").ignore_if("ignore_health", "false");
             if prefix.is_empty() {
@@ -214,7 +214,7 @@ impl<'a> Layout<'a> {
         if plugin == "simplefo" {
             for role in ["primary", "secondary"] {
                 let node = family.at(role).ok_or("it needs a primary and a secondary address")?;
-                self.add_member(nested(prefix, role), prefix, node)?;
+                self.add_member(nested_name(prefix, role), prefix, node)?;
             }
             return Ok(());
         }
@@ -245,7 +245,7 @@ impl<'a> Layout<'a> {
                 "a name without a trailing dot is treated as fully qualified; append its zone",
             );
         }
-        let name = nested(prefix, if node.key.is_empty() { "address" } else { &node.key });
+        let name = nested_name(prefix, if node.key.is_empty() { "address" } else { &node.key });
         self.members.push(Member { pool, name, host, weight });
         Ok(())
     }
