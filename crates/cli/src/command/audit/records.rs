@@ -8,6 +8,7 @@ use std::path::Path;
 
 use holdfast_audit::record_from_json;
 use holdfast_state::audit::chain::Record;
+use holdfast_types::stored::LOGIC_VERSION;
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 
@@ -44,10 +45,15 @@ pub(crate) async fn from_member(
 
 /// Decodes the binary records of a page, or the JSON lines that an older agent sends instead.
 fn decode_page(page: &pb::ExportLogResponse) -> impl Iterator<Item = Result<Record, String>> {
-    let binary = page.records.iter().map(|bytes| {
-        Record::from_bytes(bytes).ok_or_else(|| "a record has an unknown format".to_owned())
-    });
+    let binary = page.records.iter().map(Vec::as_slice).map(decode_binary);
     binary.chain(page.lines.lines().map(record_from_json))
+}
+
+/// Refuses a record with fields of a newer release. It could be misread, yet match its hash.
+fn decode_binary(bytes: &[u8]) -> Result<Record, String> {
+    Record::from_bytes(bytes)
+        .filter(|record| record.as_written(&record.content).version <= LOGIC_VERSION)
+        .ok_or_else(|| "a record has an unknown format".to_owned())
 }
 
 /// Gives each record of an export to `take`. Errors: a line is none, or the first of `take`.
@@ -93,6 +99,12 @@ pub(crate) fn opened(path: &Path) -> io::Result<Box<dyn io::BufRead>> {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_state::Actor;
+    use holdfast_state::audit::chain::Content;
+    use holdfast_state::log::event::Event;
+    use holdfast_types::Timestamp;
+    use holdfast_types::stored::encode_at;
+
     use super::*;
 
     #[test]
@@ -107,5 +119,26 @@ mod tests {
         let binary = expected.iter().map(|record| record.as_bytes().to_vec()).collect();
         assert_eq!(decode("", binary), Ok(expected));
         assert!(decode("", vec![vec![1]]).is_err());
+    }
+
+    #[test]
+    fn a_record_of_a_newer_logic_version_is_refused() {
+        let content = Content {
+            index: 1,
+            at: Timestamp(1),
+            actor: Actor::system(),
+            request_id: None,
+            service: None,
+            event: Event::ServiceDeleted,
+        };
+        let hash = [0_u8; 32];
+        for (version, is_known) in [(LOGIC_VERSION, true), (LOGIC_VERSION + 1, false)] {
+            let mut bytes = vec![1_u8];
+            bytes.extend(hash);
+            bytes.extend([0, u8::try_from(version).expect("it fits one byte")]);
+            bytes.extend(encode_at(&content, LOGIC_VERSION));
+            bytes.extend(hash);
+            assert_eq!(decode_binary(&bytes).is_ok(), is_known, "version {version}");
+        }
     }
 }
