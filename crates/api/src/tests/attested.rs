@@ -5,11 +5,13 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use holdfast_state::log::event::Event;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 
 use super::access::{begin, binding, closed, person};
 use super::check_secrets::asking;
 use super::fixture::{Node, apply, registry, service};
+use super::manifests::{batch, document, start, submit};
 use super::trust::{authority, secured};
 
 /// Waits for a record with this text, and returns all reads and refusals up to then.
@@ -53,6 +55,21 @@ async fn who_gets_a_secret_is_recorded_once_and_who_gets_none_is_not() {
     let revisions = resources.list_revisions(pb::ListRevisionsRequest::default()).await;
     revisions.expect("a stream").into_inner().count().await;
     assert_eq!(attested(&node, "anonymous revisions").await.len(), 3);
+}
+
+#[tokio::test]
+async fn an_export_with_a_secret_is_recorded_in_both_encodings() {
+    let watchdog = document("Watchdog", "ping", "url: 'https://watchdog.example.test/ping'");
+    for binary in [false, true] {
+        let node = start().await.0;
+        let channel = node.channel().await;
+        assert_eq!(submit(&channel, batch(&[&watchdog])).await.errors, []);
+        let request = pb::ExportLogRequest { filter: None, binary };
+        let export = AuditServiceClient::new(channel).export_log(request).await;
+        assert_eq!(export.expect("a stream").into_inner().count().await, 1);
+        let reads = attested(&node, "audit log").await;
+        assert!(reads.iter().any(|read| read == "anonymous audit log"), "{reads:?}");
+    }
 }
 
 #[tokio::test]
