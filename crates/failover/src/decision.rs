@@ -11,6 +11,7 @@ use holdfast_types::spec::{Address, AddressFamily, AllDown, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
+use crate::family_index::FamilyIndex;
 use crate::host_names::Hosts;
 use crate::quorum::Verdict;
 
@@ -143,11 +144,16 @@ impl Selection {
     /// Returns the served endpoints whose clients a move between pools leads away.
     pub fn left_by<'a>(&'a self, to: &'a Self) -> impl Iterator<Item = &'a Served> {
         let kept = (self.active == to.active).then(|| to.served_names());
+        let separate = self.family_index();
         self.served.iter().filter(move |one| match &kept {
             Some(kept) => !kept.contains(&one.endpoint),
             None if self.basis == Basis::Spill => Some(&one.pool) == self.active.as_ref(),
-            None => self.family.as_ref().is_none_or(|it| !it.endpoints.contains(&one.endpoint)),
+            None => !separate.contains(&one.endpoint),
         })
+    }
+
+    pub(crate) fn family_index(&self) -> FamilyIndex<'_> {
+        FamilyIndex::new(self.family.as_deref())
     }
 
     /// Returns the separate answer of a family, if it has one.
@@ -161,8 +167,9 @@ impl Selection {
         if answer.family == family {
             return answer.basis == Basis::AllDown;
         }
+        let separate = self.family_index();
         // The other family has a standby, and the pool in charge serves nothing.
-        answer.pool.is_some() && self.served.iter().all(|one| answer.permits(one, answer.family))
+        answer.pool.is_some() && self.served.iter().all(|one| separate.contains(&one.endpoint))
     }
 
     /// Returns the endpoints whose addresses the clients of a family get.
@@ -171,10 +178,10 @@ impl Selection {
         family: AddressFamily,
         hosts: &'a Hosts,
     ) -> impl Iterator<Item = &'a Served> {
-        self.served.iter().filter(move |one| {
-            hosts.has(&one.address, family)
-                && self.family.as_ref().is_none_or(|it| it.permits(one, family))
-        })
+        let separate = self.family_index();
+        self.served
+            .iter()
+            .filter(move |one| hosts.has(&one.address, family) && separate.permits(one, family))
     }
 
     /// Returns the family whose clients get no working address, although not all that is served is
@@ -558,6 +565,24 @@ mod tests {
             weight: 1,
         });
         Selection { served: served.collect(), ..Selection::default() }
+    }
+
+    #[test]
+    fn the_family_index_agrees_with_a_search() {
+        let served = selection(&[1, 2, 3]).served;
+        for basis in [Basis::Healthy, Basis::AllDown] {
+            let endpoints = Vec::from([served[2].endpoint.clone(), served[0].endpoint.clone()]);
+            let answer = FamilyAnswer { family: AddressFamily::Ipv4, pool: None, endpoints, basis };
+            let index = FamilyIndex::new(Some(&answer));
+            for one in &served {
+                let is_dead = basis == Basis::AllDown && answer.endpoints.contains(&one.endpoint);
+                assert_eq!(index.is_dead(&one.endpoint), is_dead);
+                for family in AddressFamily::ALL {
+                    assert_eq!(index.permits(one, family), answer.permits(one, family));
+                    assert!(FamilyIndex::new(None).permits(one, family));
+                }
+            }
+        }
     }
 
     #[test]

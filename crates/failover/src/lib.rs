@@ -23,6 +23,7 @@ pub mod delivery;
 pub mod diagnosis;
 pub mod ejection;
 mod failure_ratio;
+mod family_index;
 pub mod flapping;
 pub mod host_names;
 pub mod input;

@@ -23,7 +23,8 @@ use holdfast_types::spec::{
 use holdfast_types::stored;
 
 use crate::answers::{Pick, RecordSet};
-use crate::decision::{Basis, FamilyAnswer, Served};
+use crate::decision::{FamilyAnswer, Served};
+use crate::family_index::FamilyIndex;
 use crate::host_names::Hosts;
 use crate::steer::{self, Compiled, Latencies, Placed};
 
@@ -93,9 +94,9 @@ impl<'a> SetBuilder<'a> {
             return Vec::from([self.set(&names, one, |s| address_data(&s.address))]);
         }
         let mut sets = self.address_sets(served);
+        let separate = FamilyIndex::new(self.separate);
         // Clients of both families share these records, so they omit the dead endpoints of one.
-        let dead = self.separate.filter(|answer| answer.basis == Basis::AllDown);
-        let lives = |s: &&Served| dead.is_none_or(|dead| !dead.endpoints.contains(&s.endpoint));
+        let lives = |s: &&Served| !separate.is_dead(&s.endpoint);
         let all: Vec<&Served> = served.iter().filter(lives).collect();
         if !all.is_empty() {
             sets.push(self.set(&all, Spread::All, |s| srv_data(spec, s)));
@@ -104,12 +105,12 @@ impl<'a> SetBuilder<'a> {
             // Where all are answered, one record hints at all of them; where an answer is a choice, each has its own.
             sets.push(match is_failover {
                 true => {
-                    let ips = all.iter().flat_map(|s| self.ips(s));
+                    let ips = all.iter().flat_map(|s| self.ips(s, &separate));
                     let record =
                         (https_data(https, ips, self.logic_version >= UNIQUE_HTTPS_HINTS), 1);
                     RecordSet { ttl, pick: Pick::All, records: [record].into() }
                 }
-                false => self.set(&all, one, |s| https_data(https, self.ips(s), true)),
+                false => self.set(&all, one, |s| https_data(https, self.ips(s, &separate), true)),
             });
         }
         let mut texts: Vec<(RecordData, u32)> = Vec::new();
@@ -171,8 +172,11 @@ impl<'a> SetBuilder<'a> {
         family: Option<AddressFamily>,
     ) -> BTreeSet<&'s EndpointName> {
         let family = family.filter(|_| !self.is_cname(served));
+        let separate = FamilyIndex::new(self.separate);
         let candidates = served.iter().filter(|one| {
-            family.is_none_or(|family| self.ips(one).any(|ip| AddressFamily::of(ip) == family))
+            family.is_none_or(|family| {
+                self.ips(one, &separate).any(|ip| AddressFamily::of(ip) == family)
+            })
         });
         let placed: Vec<Placed<'s>> =
             candidates.zip(0..).map(|(served, record)| Placed { served, record }).collect();
@@ -200,9 +204,12 @@ impl<'a> SetBuilder<'a> {
         // A sticky client keeps one address, and no set is larger than one of IP endpoints can be.
         let most =
             if spread == Spread::Sticky { 1 } else { Service::MAX_ENDPOINTS / served.len().max(1) };
+        let separate = FamilyIndex::new(self.separate);
         let mut flattened = Vec::new();
         for one in served {
-            let ips = || self.ips(one).filter(|ip| AddressFamily::of(*ip) == family).take(most);
+            let ips = || {
+                self.ips(one, &separate).filter(|ip| AddressFamily::of(*ip) == family).take(most)
+            };
             let parts = if divides { ips().count().max(1) as u32 } else { 1 };
             let weight = (one.weight * if scales { WEIGHT_SCALE } else { 1 }).div_ceil(parts);
             flattened.extend(ips().map(|ip| Served {
@@ -215,10 +222,12 @@ impl<'a> SetBuilder<'a> {
     }
 
     /// Returns the addresses with which an endpoint is answered.
-    fn ips<'s>(&'s self, one: &'s Served) -> impl Iterator<Item = IpAddr> {
-        let is_answered = move |ip: &IpAddr| {
-            self.separate.is_none_or(|it| it.permits(one, AddressFamily::of(*ip)))
-        };
+    fn ips<'s>(
+        &'s self,
+        one: &'s Served,
+        separate: &'s FamilyIndex<'s>,
+    ) -> impl Iterator<Item = IpAddr> {
+        let is_answered = move |ip: &IpAddr| separate.permits(one, AddressFamily::of(*ip));
         self.hosts.ips(&one.address).iter().copied().filter(is_answered)
     }
 

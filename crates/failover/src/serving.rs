@@ -19,7 +19,7 @@ use holdfast_types::spec::{Address, AddressFamily, Endpoint, Service, ServiceDns
 use serde::{Deserialize, Serialize};
 
 use crate::answers::{NameAnswers, NameTerms, RecordSets};
-use crate::decision::{Basis, Selection, Served};
+use crate::decision::{Selection, Served};
 use crate::host_names::Hosts;
 
 /// All pools and endpoints of a service, with the share of traffic that each gets.
@@ -72,9 +72,9 @@ impl ServingEndpoint {
 impl Serving {
     /// Describes a service whose name is answered with `answered`: its selection, or its writer.
     pub fn of(spec: &Service, selection: &Selection, answered: &[Served], hosts: &Hosts) -> Self {
+        let separate = selection.family_index();
         // Like SRV records, this omits the dead endpoints that only one address family gets.
-        let dead = selection.family.as_deref().filter(|family| family.basis == Basis::AllDown);
-        let lives = |one: &&Served| dead.is_none_or(|dead| !dead.endpoints.contains(&one.endpoint));
+        let lives = |one: &&Served| !separate.is_dead(&one.endpoint);
         let mut served: BTreeMap<_, _> =
             answered.iter().filter(lives).map(|one| (&one.endpoint, one)).collect();
         if served.is_empty() {
@@ -86,10 +86,8 @@ impl Serving {
             let one = served.get(&endpoint.name).copied();
             let (address, port) =
                 one.map_or((&endpoint.address, endpoint.port), |one| (&one.address, one.port));
-            let is_answered = |ip: &IpAddr| {
-                let separate = selection.family.as_deref().zip(one);
-                separate.is_none_or(|(family, one)| family.permits(one, AddressFamily::of(*ip)))
-            };
+            let is_answered =
+                |ip: &IpAddr| one.is_none_or(|one| separate.permits(one, AddressFamily::of(*ip)));
             let resolved = address.host_name().map_or(&[][..], |_| hosts.ips(address));
             ServingEndpoint {
                 name: endpoint.name.clone(),

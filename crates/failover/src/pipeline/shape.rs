@@ -63,10 +63,10 @@ impl<'a> Pipeline<'a> {
     /// Of avoided ones, those in the answer come first: an operator who drains the last endpoint
     /// does not want another drained one back.
     pub(super) fn least_avoided(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
+        let separate = self.inputs.previous.answer.family_index();
         let avoidance = |(_, endpoint): &Member<'_>| {
             let strength = self.avoided.get(&endpoint.name)?;
-            let separate = self.inputs.previous.answer.family.as_ref();
-            let was_separate = separate.is_some_and(|it| it.endpoints.contains(&endpoint.name));
+            let was_separate = separate.contains(&endpoint.name);
             Some((*strength, !self.was_served(endpoint), was_separate))
         };
         let least = candidates.iter().map(avoidance).min();

@@ -12,7 +12,8 @@ use holdfast_types::spec::{AddressFamily, Policy, RecordData};
 
 use super::{LazyServing, Serving, ServingEndpoint, ServingPool};
 use crate::answers::{NameAnswers, Pick, RecordSet};
-use crate::decision::{Basis, Served};
+use crate::decision::Served;
+use crate::family_index::FamilyIndex;
 use crate::service_sets::{SetBuilder, WEIGHT_SCALE};
 
 impl LazyServing {
@@ -22,12 +23,12 @@ impl LazyServing {
         let any_family = builder.reachable(answered, None);
         let ipv4 = builder.reachable(answered, Some(AddressFamily::Ipv4));
         let ipv6 = builder.reachable(answered, Some(AddressFamily::Ipv6));
-        let dead = builder.separate.filter(|family| family.basis == Basis::AllDown);
+        let separate = FamilyIndex::new(builder.separate);
         let before = self.get();
         let mut serving = Serving::clone(&before);
         for endpoint in serving.pools.iter_mut().flat_map(|pool| &mut pool.endpoints) {
             let name = &endpoint.name;
-            if dead.is_some_and(|dead| dead.endpoints.contains(name)) {
+            if separate.is_dead(name) {
                 continue;
             }
             let is_answered = |ip: &IpAddr| match ip {
