@@ -167,7 +167,8 @@ impl<'a> Pipeline<'a> {
         let ends_outage = is_outage
             || draft.answer.is_all_down_in(AddressFamily::Ipv4)
                 && self.has_family(&endpoint.address, AddressFamily::Ipv4);
-        let mut next = draft.memory.with(Admission::In, |name| *name == endpoint.name);
+        let mut next = draft.memory.clone();
+        next.set_admission(&endpoint.name, Admission::In);
         self.release_ipv4_standby(&draft.answer, &mut next);
         if ends_outage {
             next = self.with_live_home(next);
