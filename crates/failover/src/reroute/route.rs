@@ -101,13 +101,15 @@ impl Router<'_> {
         if rest.len() == served.len() {
             return RouteChoice::default();
         }
-        if !self.is_trusted(&rest) {
+        let routed: BTreeSet<_> = self.former.iter().map(|one| &one.endpoint).collect();
+        if !self.is_trusted(&rest, &routed) {
             rest.clear();
         }
         let active = self.selection.active.as_ref();
         let active = self.spec.pools.iter().find(|pool| Some(&pool.name) == active);
         let short = active.filter(|pool| rest.len() < usize::from(pool.min_up));
-        let Some((active, (pool, route))) = short.and_then(|it| Some((it, self.spare(it)?))) else {
+        let spare = short.and_then(|it| Some((it, self.spare(it, &routed)?)));
+        let Some((active, (pool, route))) = spare else {
             return RouteChoice { route: rest, held: None };
         };
         let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
@@ -119,7 +121,11 @@ impl Router<'_> {
     }
 
     /// Returns the best pool beside the one in charge, with the endpoints that the region can use.
-    fn spare(&self, active: &Pool) -> Option<(&Pool, Vec<Served>)> {
+    fn spare(
+        &self,
+        active: &Pool,
+        routed: &BTreeSet<&EndpointName>,
+    ) -> Option<(&Pool, Vec<Served>)> {
         let is_manual = self.spec.failover.failback == Failback::Manual;
         let is_open = |pool: &&Pool| {
             let is_return = is_manual && pool.priority < active.priority;
@@ -131,10 +137,17 @@ impl Router<'_> {
             let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
             (crosses, !self.is_present(pool), pool.priority)
         });
+        // A name has the same types of records for all clients.
+        let families: BTreeSet<_> =
+            self.selection.served.iter().map(|one| family(&one.address)).collect();
+        let is_mixed = self.spec.mixes_names_and_ips();
+        let fits = |one: &Endpoint| is_mixed || families.contains(&family(&one.address));
         pools.into_iter().find_map(|pool| {
-            let usable = pool.endpoints.iter().filter(|one| self.is_usable(one));
+            let usable =
+                pool.endpoints.iter().filter(|one| fits(one) && self.is_usable(one, routed));
             let route: Vec<Served> = usable.map(|one| serve((pool, one))).collect();
-            let suffices = route.len() >= usize::from(pool.min_up) && self.is_trusted(&route);
+            let suffices =
+                route.len() >= usize::from(pool.min_up) && self.is_trusted(&route, routed);
             suffices.then_some((pool, route))
         })
     }
@@ -142,27 +155,18 @@ impl Router<'_> {
     /// Returns `true` if an endpoint outside the selection may serve the region.
     ///
     /// One that serves it already stays while its verdict is stale.
-    fn is_usable(&self, endpoint: &Endpoint) -> bool {
+    fn is_usable(&self, endpoint: &Endpoint, routed: &BTreeSet<&EndpointName>) -> bool {
         let name = &endpoint.name;
         let footing = self.endpoint_health(name);
-        let verdict = if self.serves(name) { footing.judged } else { footing.known() };
+        let verdict = if routed.contains(name) { footing.judged } else { footing.known() };
         let is_in = self.automatic.admission.get(name) == Some(&Admission::In);
         let is_up = footing.forced == Some(Verdict::Up) || is_in && verdict == Verdict::Up;
-        // A name has the same types of records for all clients.
-        let fits = |one: &Served| family(&one.address) == family(&endpoint.address);
-        is_up
-            && !self.is_taken_out(name)
-            && !self.is_blind(name)
-            && (self.selection.served.iter().any(fits) || self.spec.mixes_names_and_ips())
+        is_up && !self.is_taken_out(name) && !self.is_blind(name)
     }
 
     /// Returns `true` if the region sees one of these endpoints up, or has it already.
-    fn is_trusted(&self, route: &[Served]) -> bool {
-        route.iter().any(|one| self.seen.contains(&one.endpoint) || self.serves(&one.endpoint))
-    }
-
-    fn serves(&self, name: &EndpointName) -> bool {
-        self.former.iter().any(|one| one.endpoint == *name)
+    fn is_trusted(&self, route: &[Served], routed: &BTreeSet<&EndpointName>) -> bool {
+        route.iter().any(|one| self.seen.contains(&one.endpoint) || routed.contains(&one.endpoint))
     }
 
     fn is_present(&self, pool: &Pool) -> bool {

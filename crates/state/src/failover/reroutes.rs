@@ -3,7 +3,7 @@
 //! The rules are in [`holdfast_failover::reroute`]. A changed route is a changed answer: it raises the epoch
 //! and the serial. A route into another pool counts as a move of the group.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -147,12 +147,14 @@ impl<'a> Update<'a> {
         // An endpoint without a verdict is new, or has another address.
         let judged = || service.endpoints.iter().filter(|(_, one)| one.verdict != Verdict::Unknown);
         for region in service.spec.rerouted_regions().iter().map(|one| &one.region) {
+            let spots = service.rerouting.spots.iter().filter(|it| it.region == *region);
+            let spots: BTreeMap<_, _> = spots.map(|it| (&it.endpoint, it)).collect();
             for (name, endpoint) in judged() {
                 let is_up =
                     self.around.footings.get(name).is_some_and(|it| it.known() == Verdict::Up);
                 let sights = self.sights.get(name).map_or(&[][..], Vec::as_slice);
                 let Some(now) = Reachability::of(region, sights, is_up) else { continue };
-                let before = service.rerouting.spot(region, name).map(|it| (it.phase, it.since));
+                let before = spots.get(name).map(|it| (it.phase, it.since));
                 let after = times.next(before, now, at);
                 let counts = |it: Option<(SpotPhase, Timestamp)>| {
                     it.is_some_and(|(phase, _)| phase != SpotPhase::Rising)
@@ -197,9 +199,9 @@ impl<'a> Update<'a> {
             let former = before.routes.get(&region).map_or(&[][..], Vec::as_slice);
             let RouteChoice { route, held } = self.choice(&region, former, brakes, now);
             if route != former {
-                let is_new = |one: &Served| {
-                    former.iter().chain(&service.selection.served).all(|it| it.pool != one.pool)
-                };
+                let served = former.iter().chain(&service.selection.served);
+                let pools: BTreeSet<_> = served.map(|it| &it.pool).collect();
+                let is_new = |one: &Served| !pools.contains(&one.pool);
                 self.changes_pool |= route.iter().any(is_new);
                 let (region, to) = (region.clone(), route.clone());
                 self.events.push(Event::Rerouted { epoch: now, region, to, held_by: None });
