@@ -9,6 +9,7 @@
 //! Each route is compiled as the set of a selection would be, so every policy works within it.
 
 use alloc::boxed::Box;
+use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -45,8 +46,8 @@ pub fn reroute(sets: &mut [RecordSet], regions: &[ClientRegion], routes: &[Vec<R
         let (own, count) = (set.clone(), set.records.len());
         let mut of_region = |sets: &Vec<RecordSet>| {
             let other = sets.iter().find(|other| kind(other) == kind(&own) && **other != own)?;
-            let places = other.records.iter().map(|record| place_in(&mut set.records, record));
-            Some(RoutedRecords { places: places.collect(), pick: other.pick.clone() })
+            let places = merge_records(&mut set.records, &other.records);
+            Some(RoutedRecords { places, pick: other.pick.clone() })
         };
         let routes: Vec<Option<RoutedRecords>> = routes.iter().map(&mut of_region).collect();
         if routes.iter().any(Option::is_some) {
@@ -57,14 +58,22 @@ pub fn reroute(sets: &mut [RecordSet], regions: &[ClientRegion], routes: &[Vec<R
     }
 }
 
-/// Returns the place of a record, which is added if it is new.
-fn place_in(records: &mut Vec<(RecordData, u32)>, record: &(RecordData, u32)) -> u16 {
-    let place = records.iter().position(|(data, _)| *data == record.0).unwrap_or_else(|| {
-        records.push(record.clone());
-        records.len() - 1
-    });
+/// Adds the records of a route that are new, and returns the place of each of its records.
+fn merge_records(records: &mut Vec<(RecordData, u32)>, route: &[(RecordData, u32)]) -> Box<[u16]> {
+    let mut places: BTreeMap<RecordData, u16> = BTreeMap::new();
     // A service has at most 1024 endpoints and 32 routes.
-    place as u16
+    for (place, (data, _)) in records.iter().enumerate() {
+        places.entry(data.clone()).or_insert(place as u16);
+    }
+    let mut routed = Vec::with_capacity(route.len());
+    for record in route {
+        let place = *places.entry(record.0.clone()).or_insert(records.len() as u16);
+        if usize::from(place) == records.len() {
+            records.push(record.clone());
+        }
+        routed.push(place);
+    }
+    routed.into()
 }
 
 impl RegionRoutes {
