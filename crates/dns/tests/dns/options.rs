@@ -153,6 +153,7 @@ async fn answers_go_on_for_a_day_without_a_quorum_and_say_that_they_are_stale() 
 #[test]
 fn options_never_make_a_reply_longer_than_the_client_takes() {
     let subnet: &[u8] = &[0, 2, 128, 0, 0x20, 1, 0xd, 0xb8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1];
+    let mut responder = named();
     for owner in [SHOP, "large.example.test.", "crowd.example.test.", "_srv._tcp.example.test."] {
         for kind in [RecordType::A, RecordType::TXT, RecordType::SRV] {
             for payload in (512..1240u16).step_by(3) {
@@ -160,7 +161,7 @@ fn options_never_make_a_reply_longer_than_the_client_takes() {
                 let at = wire.len() - 8;
                 wire[at..at + 2].copy_from_slice(&payload.to_be_bytes());
                 let wire = with_options(wire, &[(NSID, &[]), (SUBNET, subnet)]);
-                let reply = exchange(&mut named(), &wire, udp()).expect("an answer");
+                let reply = exchange(&mut responder, &wire, udp()).expect("an answer");
                 assert!(reply.len() <= usize::from(payload.min(1232)), "{owner} {payload}");
                 assert!(options_of(&reply).contains(&(SUBNET, subnet.to_vec())), "{owner}");
             }
