@@ -35,6 +35,7 @@ pub struct DocumentIndex<'a> {
 }
 
 impl<'a> DocumentIndex<'a> {
+    /// Creates the index without reading the documents.
     pub fn new(all: &'a [Manifest]) -> Self {
         Self { all, by_key: OnceCell::new() }
     }

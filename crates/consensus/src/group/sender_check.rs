@@ -339,6 +339,8 @@ mod tests {
             (Actor::system(), Command::AdvanceTime, false),
             (person(), admit, false),
             (person(), Command::RemoveAgent { id: AgentId(3) }, false),
+            (person(), Command::RecordAcceptance, true),
+            (agent(leader), Command::RecordAcceptance, false),
             (agent(from), beats, false),
             (agent(from), conditions, false),
         ];

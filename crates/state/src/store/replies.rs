@@ -157,6 +157,11 @@ mod tests {
     use crate::log::command::ActorKind;
 
     #[test]
+    fn an_acceptance_needs_logic_version_19() {
+        assert_eq!(Command::RecordAcceptance.needed_version(), 19);
+    }
+
+    #[test]
     fn an_acceptance_counts_for_its_own_command_and_actor_until_it_expires() {
         let actor = Actor::system();
         let entry = |id, at, command| Entry {
@@ -175,6 +180,8 @@ mod tests {
         assert!(!state.has_acceptance(&actor, RequestId(3)));
         assert!(!state.has_acceptance(&Actor::new(ActorKind::Person, "ann"), RequestId(2)));
 
+        let mut state = State::restore(state.snapshot().clone());
+        assert!(state.has_acceptance(&actor, RequestId(2)));
         let later = Timestamp(3) + Entry::UPDATE_REPLAY_WINDOW;
         state.apply(4, &entry(4, later, Command::AdvanceTime));
         assert!(!state.has_acceptance(&actor, RequestId(2)));
