@@ -222,7 +222,7 @@ impl ValidationContext<'_> {
 }
 
 /// Returns the hooks that validate a kind.
-fn hooks_for_kind<'a>(view: &'a View, kind: &str) -> Vec<(&'a ResourceName, &'a Hook)> {
+pub(super) fn hooks_for_kind<'a>(view: &'a View, kind: &str) -> Vec<(&'a ResourceName, &'a Hook)> {
     ResourceKind::Hook
         .among(&view.resources)
         .filter_map(|(key, state)| match &state.spec {

@@ -10,6 +10,7 @@ use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::metadata::WRITE_SUFFIX;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -152,6 +153,25 @@ async fn another_agent_finishes_a_batch_without_calling_the_hook() {
     }
     assert_eq!(second.replica.view().borrow().services.len(), 3);
     assert!(server.received.lock().is_empty());
+}
+
+#[tokio::test]
+async fn validations_that_call_a_hook_count_against_the_request_rate() {
+    let (first, ..) = with_hook("policy").await;
+    let config = ApiConfig { requests_per_second: 1, burst: 64, ..ApiConfig::default() };
+    let node = Node::with(Arc::clone(&first.replica), config, deps(&first.replica)).await;
+    let channel = node.channel().await;
+    let services: Vec<_> =
+        (0..48).map(|number| SERVICE.replace("shop", &format!("s{number}"))).collect();
+    let request = batch(&[&services.join("---\n"), &SERVICE.replace("shop", "cart")]);
+    assert_eq!(submit(&channel, request).await.errors[0].reason, "HOOK_REFUSED");
+
+    let mut client = ClusterServiceClient::new(channel);
+    let mut refusals = Vec::new();
+    for _ in 0..48 {
+        refusals.extend(client.get_cluster(pb::GetClusterRequest::default()).await.err());
+    }
+    assert_eq!(refusals.first().map(tonic::Status::code), Some(tonic::Code::ResourceExhausted));
 }
 
 #[tokio::test]

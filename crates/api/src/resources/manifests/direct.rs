@@ -18,6 +18,7 @@ use tonic::{Request, Response, Status};
 use crate::access::AccessLayer;
 use crate::failover::registry::Registry;
 use crate::resources::dry_run::DedicatedThread;
+use crate::resources::validating_hooks::hooks_for_kind;
 use crate::server::caller::{Call, Caller};
 use crate::server::context::Context;
 use crate::server::rate_limit::Limiter;
@@ -70,7 +71,12 @@ impl LocalRegistry for DirectRegistry {
         }
         // The receipt of an emergency change is added by the server.
         let is_write = !request.get_ref().validate_only;
-        if is_write && (self.is_emergency || self.limiter.admit(&caller.actor).is_err()) {
+        if is_write && self.is_emergency {
+            return false;
+        }
+        // A validation is free unless it calls hooks, whose acceptances go to the log.
+        let is_limited = is_write || !hooks_for_kind(&context.latest(), "Service").is_empty();
+        if is_limited && self.limiter.admit(&caller.actor).is_err() {
             return false;
         }
         request.extensions_mut().insert(caller);
