@@ -413,6 +413,9 @@ pub(crate) struct IdentifyReply {
     /// Whether its group is about to restart, or does not take part in Raft yet.
     #[prost(bool, tag = "460")]
     pub(crate) is_restarting: bool,
+    /// The longest time that it recently waited for the CPU; 0 from earlier versions.
+    #[prost(uint64, tag = "461")]
+    pub(crate) stall_ms: u64,
 }
 
 impl IdentifyReply {

@@ -12,8 +12,9 @@
 //! Voters switch one at a time while that keeps a quorum. Each member decides locally, so no quorum
 //! is required.
 //!
-//! A host that is short of CPU does delay every reply. So a member that stalls for a round trip
-//! during the burst keeps its timers while the group has a quorum.
+//! A host that is short of CPU does delay every reply. So replies state how long their sender waits
+//! for the CPU. If stalls at either end explain the round trips, the timers stay while the group
+//! has a quorum.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -87,6 +88,28 @@ struct Sample {
     took: Duration,
     /// How far this member's clock was ahead of the other's; older programs do not tell theirs.
     ahead_ms: Option<i64>,
+    /// The longest time that the other member recently waited for the CPU.
+    stall: Duration,
+}
+
+/// How late this member began its latest rounds of measurement.
+#[derive(Debug, Default)]
+pub(super) struct Stalls(Mutex<VecDeque<Duration>>);
+
+impl Stalls {
+    /// Sleeps until the deadline, and records how late the task woke up.
+    async fn sleep_until(&self, deadline: Instant) {
+        // A round that waited for an unreachable member ends late without any stall.
+        let due = deadline.max(Instant::now());
+        sleep_until(deadline).await;
+        let mut stalls = self.0.lock();
+        stalls.truncate(SAMPLES - 1);
+        stalls.push_front(due.elapsed());
+    }
+
+    pub(super) fn longest_ms(&self) -> u64 {
+        self.0.lock().iter().copied().max().map_or(0, millis)
+    }
 }
 
 /// The latest answers of the other members.
@@ -253,7 +276,7 @@ impl Group {
                     self.change_pace(step).await;
                 }
             }
-            sleep_until(next).await;
+            self.0.stalls.sleep_until(next).await;
         }
     }
 
@@ -286,17 +309,21 @@ impl Group {
             known.get(&one.id).is_some_and(|sample| step_for(sample.took, one.voter) > now)
         };
         let slow: Vec<&MemberStatus> = others.iter().filter(is_slow).collect();
-        let bursts: Vec<_> = slow.into_iter().map(|member| self.burst(member)).collect();
+        let bursts: Vec<_> = slow.iter().copied().map(|member| self.burst(member)).collect();
         let (answered, stall) = tokio::join!(join_all(bursts), longest_stall());
         answered.contains(&true)
             && self.better_heartbeat(others) == Some(step)
-            && !self.is_tolerable_stall(stall).await
+            && !self.is_tolerable_stall(&slow, stall).await
     }
 
-    /// Returns `true` if a local stall can explain the round trips, and the group has a quorum.
-    async fn is_tolerable_stall(&self, stall: Duration) -> bool {
-        let slowest = self.pace().round_trips.into_values().max().unwrap_or_default();
-        stall >= slowest && self.read_index().await.is_ok()
+    /// Returns `true` if stalls explain the round trip to each slow member, and there is a quorum.
+    async fn is_tolerable_stall(&self, slow: &[&MemberStatus], local_stall: Duration) -> bool {
+        let fastest = self.0.samples.fastest(1);
+        let is_explained = slow
+            .iter()
+            .filter_map(|member| fastest.get(&member.id))
+            .all(|sample| local_stall + sample.stall >= sample.took);
+        is_explained && self.read_index().await.is_ok()
     }
 
     /// Keeps the fastest answer of a burst, and returns `true` if enough answers came.
@@ -325,11 +352,11 @@ impl Group {
         let peer = PeerAddress { id: member.id, address: member.address.clone() };
         let answer = link.ask(&peer, IDENTIFY, Bytes::new(), EVERY).await.ok()?;
         let took = sent.elapsed();
-        let shown = decode::<IdentifyReply>("identity", &answer).ok()?.clock_ms;
+        let reply = decode::<IdentifyReply>("identity", &answer).ok()?;
         let own = link.clocks.own().before(took / 2).0;
         let ahead_ms =
-            shown.and_then(|shown| (i128::from(own) - i128::from(shown)).try_into().ok());
-        Some(Sample { at: Instant::now(), took, ahead_ms })
+            reply.clock_ms.and_then(|shown| (i128::from(own) - i128::from(shown)).try_into().ok());
+        Some(Sample { at: Instant::now(), took, ahead_ms, stall: ms(reply.stall_ms) })
     }
 
     fn better_heartbeat(&self, others: &[MemberStatus]) -> Option<Duration> {

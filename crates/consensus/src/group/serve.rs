@@ -332,6 +332,7 @@ impl Group {
         reply.applied = Some(self.0.machine.progress().borrow().applied);
         reply.has_entered = has_entered;
         reply.is_restarting = self.0.renewal.is_cancelled() || self.ready(message).is_err();
+        reply.stall_ms = self.0.stalls.longest_ms();
         reply.declines_vote = !self.0.config.may_vote;
         reply.clock_ms = Some(self.0.link.clocks.own().0);
         encode(&reply.standing(self.log_end(), self.has_stopped_for_good())).into()

@@ -370,6 +370,7 @@ impl Parts {
             is_accidental: false.into(),
             denials: Denials::default(),
             samples: super::adaptive_timers::Samples::default(),
+            stalls: super::adaptive_timers::Stalls::default(),
             relayed,
             copied,
             offer: super::relay_snapshot::Offer::default(),

@@ -1,6 +1,10 @@
 use super::*;
 use crate::testing_net::Cluster;
 
+fn sample(took: Duration) -> Sample {
+    Sample { at: Instant::now(), took, ahead_ms: None, stall: Duration::ZERO }
+}
+
 /// The better heartbeat in milliseconds, of a group whose shortest is 50 ms.
 fn better_ms(now: u64, members: &[(bool, Option<u64>)]) -> Option<u128> {
     let members: Vec<_> = members.iter().map(|(votes, trip)| (*votes, trip.map(ms))).collect();
@@ -32,7 +36,7 @@ fn faster_timers_need_twice_the_room_and_every_member() {
 #[tokio::test(start_paused = true)]
 async fn one_fast_answer_in_ten_outweighs_load() {
     let samples = Samples::default();
-    let add = |took| samples.add(AgentId(2), Sample { at: Instant::now(), took, ahead_ms: None });
+    let add = |took| samples.add(AgentId(2), sample(took));
     let counted = || samples.fastest(SAMPLES).get(&AgentId(2)).map(|sample| sample.took);
     add(ms(1));
     assert_eq!(counted(), None, "one is too few");
@@ -116,7 +120,7 @@ async fn load_that_lets_some_answers_through_changes_no_timers() {
     let group = cluster.group(1).clone();
     group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");
     let others = group.partners();
-    let slow = Sample { at: Instant::now(), took: ms(43), ahead_ms: None };
+    let slow = sample(ms(43));
     for (lifts, is_distance) in [(true, false), (false, true)] {
         cluster.net.delay(ms(43));
         for member in &others {
@@ -146,16 +150,52 @@ async fn a_stalled_host_keeps_its_timers_only_while_it_has_a_quorum() {
     let mut cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
     let group = cluster.group(leader).clone();
-    let slow = Sample { at: Instant::now(), took: ms(52), ahead_ms: None };
-    group.0.samples.add(AgentId(leader % 3 + 1), slow);
-    assert!(group.is_tolerable_stall(stall).await, "{stall:?}");
-    assert!(!group.is_tolerable_stall(idle).await, "{idle:?}");
+    group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");
+    let others = group.partners();
+    let slow = [&others[0]];
+    group.0.samples.add(others[0].id, sample(ms(52)));
+    assert!(group.is_tolerable_stall(&slow, stall).await, "{stall:?}");
+    assert!(!group.is_tolerable_stall(&slow, idle).await, "{idle:?}");
 
     for id in (1..=3).filter(|id| *id != leader) {
         cluster.stop(id).await;
     }
     tokio::time::sleep(ms(2000)).await;
-    assert!(!group.is_tolerable_stall(stall).await);
+    assert!(!group.is_tolerable_stall(&slow, stall).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_late_wake_up_is_a_stall_for_ten_rounds_and_a_long_round_is_none() {
+    let stalls = Stalls::default();
+    let deadline = Instant::now() + ms(20);
+    let starve = async {
+        tokio::time::sleep(ms(10)).await;
+        tokio::time::advance(ms(100)).await;
+    };
+    tokio::join!(stalls.sleep_until(deadline), starve);
+    for _ in 0..SAMPLES {
+        assert!(stalls.longest_ms() >= 90);
+        stalls.sleep_until(deadline).await;
+    }
+    assert_eq!(stalls.longest_ms(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stalled_peer_changes_no_timers_but_does_not_hide_a_distant_one() {
+    let mut cluster = Cluster::formed(3).await;
+    let leader = cluster.leader().await;
+    let group = cluster.group(leader).clone();
+    group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");
+    let others = group.partners();
+    let stalled = &others[0];
+    let distant = &others[1];
+    cluster.group(stalled.id.0).0.stalls.0.lock().push_front(ms(90));
+    for member in &others {
+        let reply = group.sample(member).await.expect("it responds");
+        group.0.samples.add(member.id, Sample { took: ms(52), ..reply });
+    }
+    assert!(group.is_tolerable_stall(&[stalled], Duration::ZERO).await);
+    assert!(!group.is_tolerable_stall(&[stalled, distant], Duration::ZERO).await);
 }
 
 #[test]
