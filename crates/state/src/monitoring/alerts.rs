@@ -288,7 +288,7 @@ impl Monitor<'_> {
     /// Makes room for an alert. Returns `false` if all others are heavier.
     ///
     /// The alert about dropped alerts always has room. `RegionDown` begins after the alerts that it
-    /// explains and is no more severe, so it displaces one of its own severity.
+    /// explains and is no more severe, so it displaces one of any severity.
     fn make_room(&mut self, key: &AlertKey, alert: &Alert) -> bool {
         if self.data.alerts.len() < Alert::MOST || key.family() == Some(AlertFamily::AlertsDropped)
         {
@@ -303,16 +303,42 @@ impl Monitor<'_> {
             && index.own_count() + usize::from(is_own) <= Alert::RESERVED;
         let lightest = if reserves { index.lightest_external() } else { lightest };
         let is_region = pages && region_of(key).is_some();
-        let lightest = lightest.filter(|it| {
-            reserves && is_own || is_region && it.1 <= alert.severity || **it < weight(key, alert)
-        });
-        let lightest = lightest.cloned();
-        if lightest.as_ref().is_none_or(|(is_firing, ..)| *is_firing) {
+        let lightest =
+            lightest.filter(|it| reserves && is_own || is_region || **it < weight(key, alert));
+        let mut dropped = lightest.map_or(key, |(.., lightest)| lightest);
+        let is_firing = lightest.is_none_or(|(is_firing, ..)| *is_firing);
+        if pages && is_firing && !reserves {
+            dropped = self.substitute_from_outage(dropped, key, alert).unwrap_or(dropped);
+        }
+        let dropped = dropped.clone();
+        if is_firing {
             *self.data_mut().alerts_dropped += 1;
         }
-        let Some((.., lightest)) = lightest else { return false };
-        self.remove_alert(&lightest);
+        if dropped == *key {
+            return false;
+        }
+        self.remove_alert(&dropped);
         true
+    }
+
+    /// Returns the alert of a large outage to drop instead of an unrelated one. It may be the new one.
+    ///
+    /// This does not wait for `RegionDown`, because the limit can be reached before that fires.
+    fn substitute_from_outage<'a>(
+        &'a self,
+        dropped: &AlertKey,
+        new_key: &'a AlertKey,
+        new: &Alert,
+    ) -> Option<&'a AlertKey> {
+        let index = &self.index.alerts;
+        let lightest = index.lightest_in_large_outage()?;
+        let (_, severity, _, lightest_key) = lightest;
+        let dropped = self.data.alerts.get(dropped).map_or(new, |stored| &**stored);
+        if index.is_in_large_outage(dropped) || dropped.severity < Severity::Error.min(*severity) {
+            return None;
+        }
+        let drops_new = index.is_in_large_outage(new) && weight(new_key, new) < *lightest;
+        Some(if drops_new { new_key } else { lightest_key })
     }
 }
 
@@ -481,6 +507,37 @@ mod tests {
         let latest = Alert { since: Timestamp(2), ..alert(Severity::Critical) };
         assert!(!Monitor::new(&mut state).make_room(&key(Alert::MOST), &latest));
         assert!(state.data.alerts.contains_key(&dropped));
+    }
+
+    #[test]
+    fn a_large_outage_displaces_neither_an_unrelated_page_nor_the_alert_of_a_region() {
+        let in_region = |region: &str, severity, since| Alert {
+            causes: [AlertKey::new("RegionDown", region)].into(),
+            since: Timestamp(since),
+            ..alert(severity)
+        };
+        let mut state = new();
+        for number in 0..Alert::MOST {
+            state.put_alert(&key(number), in_region("eu", Severity::Critical, 1));
+        }
+        let arrivals = [
+            (key(Alert::MOST), in_region("us", Severity::Critical, 2), true),
+            (key(Alert::MOST + 1), alert(Severity::Error), true),
+            (external(1), alert(Severity::Error), true),
+            (key(Alert::MOST + 2), alert(Severity::Warning), false),
+            (key(Alert::MOST + 3), in_region("eu", Severity::Critical, 3), false),
+            (AlertKey::new("RegionDown", "ap"), alert(Severity::Info), true),
+        ];
+        for (key, alert, _) in &arrivals {
+            if Monitor::new(&mut state).make_room(key, alert) {
+                state.put_alert(key, alert.clone());
+            }
+        }
+        for (key, _, is_kept) in &arrivals {
+            assert_eq!(state.data.alerts.contains_key(key), *is_kept, "{key}");
+        }
+        assert_eq!(state.data.alerts.len(), Alert::MOST);
+        assert_eq!(state.data.alerts_dropped, 6);
     }
 
     fn external(number: usize) -> AlertKey {

@@ -11,6 +11,9 @@ use holdfast_types::time::Timestamp;
 
 use crate::monitoring::region_outages::region_of;
 
+/// A region with more firing alerts than this has a large outage.
+const LARGE_OUTAGE: usize = Alert::MOST / 10;
+
 /// Weight of an alert: whether it fires, its severity, and of equally severe ones the older is
 /// heavier.
 pub(crate) type Weight = (bool, Severity, Reverse<Timestamp>, AlertKey);
@@ -31,8 +34,8 @@ pub(crate) struct AlertIndex {
     expiring: BTreeSet<(Timestamp, AlertKey)>,
     /// Alerts that name each one as a cause.
     explained: BTreeMap<AlertKey, BTreeSet<AlertKey>>,
-    /// Number of firing alerts that name the alert of a region as a cause, by severity.
-    below_regions: BTreeMap<(AlertKey, Severity), usize>,
+    /// Weights of the firing alerts that name the alert of a region as a cause.
+    below_regions: BTreeMap<AlertKey, BTreeSet<Weight>>,
 }
 
 impl AlertIndex {
@@ -93,8 +96,20 @@ impl AlertIndex {
 
     /// Returns the highest severity of the firing alerts that the alert of a region explains.
     pub(crate) fn worst_below(&self, region: &AlertKey) -> Severity {
-        let explains = |one: &Severity| self.below_regions.contains_key(&(region.clone(), *one));
-        Severity::ALL.into_iter().rev().find(explains).unwrap_or_default()
+        let heaviest = self.below_regions.get(region).and_then(BTreeSet::last);
+        heaviest.map(|(_, severity, ..)| *severity).unwrap_or_default()
+    }
+
+    /// Returns the lightest firing alert of all regions that have a large outage.
+    pub(crate) fn lightest_in_large_outage(&self) -> Option<&Weight> {
+        let outages = self.below_regions.values().filter(|alerts| alerts.len() > LARGE_OUTAGE);
+        outages.filter_map(BTreeSet::first).min()
+    }
+
+    /// Returns `true` if a region that has a large outage is among the causes of an alert.
+    pub(crate) fn is_in_large_outage(&self, alert: &Alert) -> bool {
+        let mut outages = alert.causes.iter().filter_map(|cause| self.below_regions.get(cause));
+        outages.any(|alerts| alerts.len() > LARGE_OUTAGE)
     }
 
     /// Records that an alert comes, changes or goes.
@@ -128,17 +143,17 @@ impl AlertIndex {
 
     /// Counts an alert below the regions that explain it, while it fires.
     fn join_regions(&mut self, key: &AlertKey, alert: &Alert) {
-        for place in below_regions(key, alert) {
-            *self.below_regions.entry(place).or_default() += 1;
+        for region in below_regions(key, alert) {
+            self.below_regions.entry(region.clone()).or_default().insert(weight(key, alert));
         }
     }
 
     fn leave_regions(&mut self, key: &AlertKey, alert: &Alert) {
-        for place in below_regions(key, alert) {
-            if let Some(count) = self.below_regions.get_mut(&place) {
-                *count -= 1;
-                if *count == 0 {
-                    self.below_regions.remove(&place);
+        for region in below_regions(key, alert) {
+            if let Some(alerts) = self.below_regions.get_mut(region) {
+                alerts.remove(&weight(key, alert));
+                if alerts.is_empty() {
+                    self.below_regions.remove(region);
                 }
             }
         }
@@ -172,12 +187,11 @@ impl AlertIndex {
     }
 }
 
-/// Returns the alerts of regions that explain this one while it fires, each with its severity.
+/// Returns the alerts of regions that explain this one while it fires.
 ///
 /// A warning that a silence ends is as severe as the hidden alert, which counts itself.
-fn below_regions(key: &AlertKey, alert: &Alert) -> impl Iterator<Item = (AlertKey, Severity)> {
+fn below_regions<'a>(key: &AlertKey, alert: &'a Alert) -> impl Iterator<Item = &'a AlertKey> {
     let counts = alert.is_firing() && key.hidden().is_none();
     let causes = alert.causes.iter().filter(move |_| counts);
-    let regions = causes.filter(|cause| region_of(cause).is_some());
-    regions.map(move |region| (region.clone(), alert.severity))
+    causes.filter(|cause| region_of(cause).is_some())
 }
