@@ -106,6 +106,14 @@ fn demand_is_forecast_and_unused_names_and_endpoints_are_found() -> Result<()> {
         "holdfast service create old --dns old.hf.test --pool eu={FIRST}:81 --interval 1s"
     ))?;
 
+    // Each DNS thread counts one answer in 256.
+    let pool_answers = format!(
+        "seq 256 | sed 's/.*/shop.hf.test/' | xargs dig +short @{} >/dev/null
+        curl -s http://{target}/metrics | grep ^holdfast_dns_pool_answers_total || true",
+        cluster.nodes()[0].address()
+    );
+    reader.does_until(&pool_answers, |out| out.contains(r#"service="shop",pool="eu""#))?;
+
     for (series, label) in [
         ("region:holdfast_dns_queries:in30d", r#"region="eu""#),
         ("region:holdfast_probes:rate5m", r#"region="eu""#),
