@@ -1,7 +1,7 @@
 //! Returns secondaries to the group's zone after an agent has served them offline overrides.
 //!
-//! The group may have used the agent's serials for other content. A higher serial alone would not
-//! repair that, because an incremental transfer would start from the wrong records.
+//! The group uses even serials and such an agent odd ones, so that the group never starts an
+//! incremental transfer from records that it does not know.
 
 use alloc::vec::Vec;
 
@@ -11,8 +11,21 @@ use holdfast_types::zone::copied::is_newer;
 
 use crate::{State, ZoneState};
 
-/// Exceeds the number of overrides that an agent can start and end before its spool is full.
-const UNREPORTED_SERIALS: u32 = 4096;
+/// Exceeds the distance that an agent's serials can advance before its spool is full.
+const UNREPORTED_SERIALS: u32 = 8192;
+
+impl ZoneState {
+    /// Rounds a new serial up to an even one, if agents may use the odd ones.
+    pub(crate) fn skip_offline_serial(&mut self, logic_version: u32) {
+        if self.allows_offline_serials(logic_version) {
+            self.serial_lead = self.serial_lead.wrapping_add(self.serial() % 2);
+        }
+    }
+
+    fn allows_offline_serials(&self, logic_version: u32) -> bool {
+        logic_version >= OFFLINE_SERIALS && self.zone.transfer.has_secondaries()
+    }
+}
 
 impl State {
     /// Makes secondaries transfer the whole zone, under a serial that is newer than `served`.
@@ -53,7 +66,12 @@ impl State {
 
     /// Resynchronizes a zone that this entry has changed, whatever serials agents have given it.
     pub(crate) fn resync_after_unreported_serials(&mut self, apex: &DnsName) {
-        if self.data.zones.get(apex).is_some_and(|zone| self.allows_offline_serials(zone)) {
+        if self
+            .data
+            .zones
+            .get(apex)
+            .is_some_and(|zone| zone.allows_offline_serials(self.data.logic_version))
+        {
             self.change_zone(apex, |zone| {
                 zone.resyncs = zone.resyncs.wrapping_add(1);
                 zone.serial_lead = zone.serial_lead.wrapping_add(UNREPORTED_SERIALS);
@@ -61,15 +79,13 @@ impl State {
         }
     }
 
-    fn allows_offline_serials(&self, state: &ZoneState) -> bool {
-        self.data.logic_version >= OFFLINE_SERIALS && state.zone.transfer.has_secondaries()
-    }
-
     fn zones_with_offline_serials(&self) -> Vec<DnsName> {
         self.data
             .zones
             .iter()
-            .filter(|(apex, zone)| self.allows_offline_serials(zone) && !self.is_frozen_name(apex))
+            .filter(|(apex, zone)| {
+                zone.allows_offline_serials(self.data.logic_version) && !self.is_frozen_name(apex)
+            })
             .map(|(apex, _)| apex.clone())
             .collect()
     }

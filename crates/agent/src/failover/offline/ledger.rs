@@ -20,7 +20,7 @@ use holdfast_state::failover::offline_override::{
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::serials::SerialsByZone;
+use super::serials::{SERIAL_STEP, SerialsByZone};
 
 /// Most events that wait, beside the ends of orders.
 pub(super) const MOST_EVENTS: usize = 2_000;
@@ -229,7 +229,7 @@ impl OfflineBook {
     /// Ends the order on a service, if it has one.
     pub(super) fn end(&mut self, id: &ServiceId, at: Timestamp, actor: Actor, why: String) {
         if let Some(hold) = self.held.remove(id) {
-            self.serials.values_mut().for_each(|serial| *serial = serial.wrapping_add(1));
+            self.serials.values_mut().for_each(|serial| *serial = serial.wrapping_add(SERIAL_STEP));
             self.push(at, actor, Deed::OrderEnded { order: hold.standing.order, why });
         }
     }

@@ -1,6 +1,6 @@
 //! The serials under which secondaries receive offline overrides.
 //!
-//! An agent counts up from the group's serial in steps of one, so a majority that continues
+//! An agent counts up from the group's serial in odd numbers, so a majority that continues
 //! elsewhere soon overtakes it. When its last override has ended, it reports its serials, and the
 //! group resynchronizes the secondaries.
 
@@ -14,6 +14,9 @@ use holdfast_types::spec::RecordData;
 use holdfast_types::zone::copied::is_newer;
 
 use super::ledger::{OfflineBook, ValidityInputs};
+
+/// Keeps offline serials odd. The group uses the even ones.
+pub(super) const SERIAL_STEP: u32 = 2;
 
 /// Serials by the apex of their zone.
 pub(super) type SerialsByZone = BTreeMap<DnsName, u32>;
@@ -52,9 +55,9 @@ impl OfflineBook {
         for (apex, &agreed) in agreed {
             let own = self.serials.entry(apex.clone()).or_insert(agreed);
             if !is_newer(*own, agreed) {
-                *own = agreed.wrapping_add(1);
+                *own = agreed.wrapping_add(1) | 1;
             } else if changed {
-                *own = own.wrapping_add(1);
+                *own = own.wrapping_add(SERIAL_STEP);
             }
         }
     }
@@ -65,7 +68,7 @@ impl OfflineBook {
         let ended = u32::try_from(ended).expect("the number of overrides is limited");
         self.serials
             .iter()
-            .map(|(apex, serial)| (apex.clone(), serial.wrapping_add(ended)))
+            .map(|(apex, serial)| (apex.clone(), serial.wrapping_add(ended * SERIAL_STEP)))
             .collect()
     }
 

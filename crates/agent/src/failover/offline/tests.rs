@@ -190,7 +190,7 @@ fn serials(serial: u32) -> SerialsByZone {
 fn an_offline_serial_stays_ahead_of_the_group_and_grows_only_with_a_change() {
     let mut book = pinned();
     for (agreed, changed, expected) in
-        [(u32::MAX, true, 0), (7, false, 8), (7, false, 8), (7, true, 9), (9, false, 10)]
+        [(u32::MAX, true, 1), (6, false, 7), (6, false, 7), (6, true, 9), (10, false, 11)]
     {
         book.raise_serials(&serials(agreed), changed);
         assert_eq!(book.serials, serials(expected));
@@ -201,7 +201,7 @@ fn an_offline_serial_stays_ahead_of_the_group_and_grows_only_with_a_change() {
 fn an_offline_serial_survives_a_restart_and_an_expiry_until_the_group_has_recorded_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut book = pinned();
-    book.raise_serials(&serials(7), true);
+    book.raise_serials(&serials(6), true);
     file::write(dir.path(), &book).expect("it can be written");
     let mut book = file::read(dir.path(), "prod").expect("intact").expect("a book");
     assert!(book.final_serials().is_empty());

@@ -272,7 +272,8 @@ impl State {
     /// Stores a whole zone.
     ///
     /// `changes` holds the differing records, if they are known and few.
-    pub(crate) fn put_zone(&mut self, zone: ZoneState, changes: Option<ZoneChanges>) {
+    pub(crate) fn put_zone(&mut self, mut zone: ZoneState, changes: Option<ZoneChanges>) {
+        zone.skip_offline_serial(self.data.0.logic_version);
         let after = IndexedZone::of(&zone);
         let apex = &after.zone.name;
         self.unchecked.add_zone(apex);
@@ -294,7 +295,11 @@ impl State {
         let zone = self.data.0.zones.get_mut(apex)?;
         self.unchecked.add_zone(apex);
         let before = IndexedZone::of(zone);
+        let serial = zone.serial();
         let result = change(zone);
+        if zone.serial() != serial {
+            zone.skip_offline_serial(self.data.0.logic_version);
+        }
         let after = IndexedZone::of(zone);
         self.index.0.zone_changed(Some(&before), Some(&after), None);
         Some(result)

@@ -172,12 +172,24 @@ fn shop_with_secondaries() -> Shop {
 }
 
 #[test]
+fn the_group_leaves_odd_serials_to_offline_overrides() {
+    let mut shop = shop_with_secondaries();
+    for pool in ["eu", "us"] {
+        let (before, _) = serial_and_resyncs(&mut shop);
+        shop.order(drain(pool)).expect("possible");
+        let (serial, _) = serial_and_resyncs(&mut shop);
+        assert_eq!((before % 2, serial % 2), (0, 0));
+        assert!(serial > before, "{pool}");
+    }
+}
+
+#[test]
 fn secondaries_leave_a_silent_agent_without_a_full_transfer() {
     let mut shop = shop_with_secondaries();
     let (before, _) = serial_and_resyncs(&mut shop);
     let silence = Command::SilenceObserver { term: 1, agent: AgentId(1), boot: BootId(1) };
     shop.apply(silence).expect("possible");
-    assert_eq!(serial_and_resyncs(&mut shop), (before + 4097, 0));
+    assert_eq!(serial_and_resyncs(&mut shop), (before + 8194, 0));
 }
 
 #[test]
@@ -188,7 +200,7 @@ fn secondaries_are_resynchronized_when_a_spool_is_lost() {
     lost.events[0].deed = Deed::spool_lost("it is damaged".into());
     replay(&mut shop, lost);
     let (serial, resyncs) = serial_and_resyncs(&mut shop);
-    assert!(serial > before + 4096, "{serial}");
+    assert!(serial > before + 8192, "{serial}");
     assert_eq!(resyncs, 1);
 }
 
@@ -201,6 +213,6 @@ fn secondaries_are_resynchronized_when_an_agent_is_removed() {
     let (before, _) = serial_and_resyncs(&mut shop);
     shop.apply(Command::RemoveAgent { id }).expect("possible");
     let (serial, resyncs) = serial_and_resyncs(&mut shop);
-    assert!(serial > before + 4096, "{serial}");
+    assert!(serial > before + 8192, "{serial}");
     assert_eq!(resyncs, 1);
 }

@@ -100,7 +100,7 @@ fn keys_travel_and_leave_the_old_group() {
     assert_eq!(after.tsig_keys, before.tsig_keys);
     assert_eq!(after.zones[&apex()].signing.keys, before.zones[&apex()].signing.keys);
     // An agent of the old group may have served offline overrides under the next serials.
-    assert_eq!(after.zones[&apex()].serial(), before.zones[&apex()].serial() + 4097);
+    assert_eq!(after.zones[&apex()].serial(), before.zones[&apex()].serial() + 8194);
     assert_eq!(after.zones[&apex()].resyncs, 1);
     assert!(two.global.data.tsig_keys.is_empty());
 }
