@@ -503,7 +503,7 @@ impl Cluster {
     /// How an agent sees the cluster and itself, with the hash of its state.
     pub fn cluster_as_seen_by(&self, place: usize) -> Result<pb::GetClusterResponse> {
         self.call(place, async |channel| {
-            let request = pb::GetClusterRequest { with_state_hash: true };
+            let request = pb::GetClusterRequest { with_state_hash: true, ..Default::default() };
             Ok(ClusterServiceClient::new(channel).get_cluster(request).await?.into_inner())
         })
     }

@@ -3,6 +3,7 @@
 mod enroll;
 mod force_recovery;
 pub(crate) mod join;
+mod probe_sources;
 
 use std::sync::Arc;
 
@@ -99,6 +100,11 @@ impl ClusterService for Cluster {
             && view.rights.check(actor, &view.rights.to_read_all(actor)).is_err()
         {
             node.dns_providers.clear();
+        }
+        if call.body.with_probe_sources
+            && view.rights.check(actor, &view.rights.to_read_all(actor)).is_ok()
+        {
+            page.probe_sources = probe_sources::find(Arc::clone(&view)).await;
         }
         if call.body.with_state_hash {
             let (index, hash) = self.0.deps.agreement.state_hash();
@@ -287,6 +293,7 @@ fn page(context: &Context, overview: &GroupOverview, view: &Arc<View>) -> pb::Ge
         upgrade: context.deps.gate.upgrade().map(|next| upgrade(&next, view)),
         state_hash: String::new(),
         state_hash_index: 0,
+        probe_sources: Vec::new(),
         audit_head: Some(overview.audit_head.to_proto()),
         audit_stored: Some(audit.head().to_proto()),
         audit_problem,

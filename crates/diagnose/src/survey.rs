@@ -142,7 +142,7 @@ pub async fn fetch_cluster(
     with_state_hash: bool,
 ) -> Result<Answer<pb::GetClusterResponse>, Failure> {
     let asked = client.call("read the cluster status", async |channel| {
-        let message = pb::GetClusterRequest { with_state_hash };
+        let message = pb::GetClusterRequest { with_state_hash, ..Default::default() };
         cluster(channel).get_cluster(client.request(message)).await
     });
     let mut answer = asked.await?;

@@ -61,7 +61,8 @@ async fn replica(agent: &RecordedAgent, group: &str, names: &[WatchedName]) -> R
     for name in names.iter().filter(|name| name.group == group) {
         services.insert(name.service.clone(), get(channel.clone(), group, &name.service).await?.0);
     }
-    let request = to_group(group, pb::GetClusterRequest { with_state_hash: true })?;
+    let request =
+        to_group(group, pb::GetClusterRequest { with_state_hash: true, ..Default::default() })?;
     let seen = ClusterServiceClient::new(channel.clone()).get_cluster(request).await?.into_inner();
     let mut audit = AuditServiceClient::new(channel);
     let mut request =

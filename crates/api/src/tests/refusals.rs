@@ -282,7 +282,7 @@ async fn members_are_reached_by_ip() {
     check(&status, Code::InvalidArgument, "INVALID_ARGUMENT", "not IP:PORT");
     let status = client.add_member(pb::AddMemberRequest { id: 0, ..member.clone() }).await;
     check(&status.expect_err("it has no number"), Code::InvalidArgument, "INVALID_ARGUMENT", "id");
-    let request = pb::GetClusterRequest { with_state_hash: true };
+    let request = pb::GetClusterRequest { with_state_hash: true, ..Default::default() };
     let page = client.get_cluster(request).await.expect("a page").into_inner();
     let node = page.node.expect("it is there");
     assert!(!node.ready, "one part is not");

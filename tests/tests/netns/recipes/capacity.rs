@@ -106,6 +106,9 @@ fn demand_is_forecast_and_unused_names_and_endpoints_are_found() -> Result<()> {
         "holdfast service create old --dns old.hf.test --pool eu={FIRST}:81 --interval 1s"
     ))?;
 
+    let sources = reader.does("holdfast cluster probers -o json | jq -r '.probers[].sources[]'")?;
+    ensure!(sources.trim() == cluster.nodes()[0].address().to_string(), "{sources}");
+
     // Each DNS thread counts one answer in 256.
     let pool_answers = format!(
         "seq 256 | sed 's/.*/shop.hf.test/' | xargs dig +short @{} >/dev/null
