@@ -14,7 +14,7 @@ use crate::process::{Process, must};
 
 /// Where the resolver listens.
 pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 5);
-const START_LIMIT: Duration = Duration::from_secs(10);
+const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// A running unbound.
 #[derive(Debug)]

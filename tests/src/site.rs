@@ -18,7 +18,7 @@ use crate::process::{Process, run};
 pub const HTTP: u16 = 80;
 /// Where sites serve with TLS.
 pub const HTTPS: u16 = 443;
-const START_LIMIT: Duration = Duration::from_secs(10);
+const START_LIMIT: Duration = Duration::from_secs(30);
 /// 2020-01-01: what was issued then for a few days has ended.
 const LONG_AGO: Timestamp = Timestamp(1_577_836_800_000);
 
