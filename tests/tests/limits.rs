@@ -178,7 +178,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("concurrent attempts per agent", &[(HOOKS, "MOST_TURNS", "")]),
     (
         "claims of one call, including lost ones",
-        &[("state/src/recovery/hook_dispatch.rs", "MOST_CLAIMS", "")],
+        &[("state/src/recovery/hook_dispatch.rs", "MAX_CLAIMS", "")],
     ),
     ("bytes of a call's output", &[("state/src/recovery/hook_call.rs", "LONGEST_OUTPUT", "")]),
     (
@@ -297,7 +297,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("messages in `ApplyManifestBatches`", &[("apply/src/remote.rs", "MAX_BATCHES", "")]),
     (
         "batches that an agent applies at once",
-        &[("api/src/resources/manifests.rs", "BATCHES", "0")],
+        &[("api/src/resources/manifests.rs", "CONCURRENT_BATCH_LIMITS", "0")],
     ),
     ("time to apply a batch", &[("api/src/resources/manifests.rs", "TIME_LIMIT", "")]),
     (
@@ -360,7 +360,7 @@ const ROWS: &[(&str, &[Value])] = &[
         &[
             (SERVER, "SILENCE", ""),
             (PEERS, "SILENCE", ""),
-            (HTTP, "SILENCE", ""),
+            (HTTP, "IDLE_TIMEOUT", ""),
             (CALLS_PORT, "SILENCE", ""),
         ],
     ),
@@ -497,7 +497,7 @@ const ROWS: &[(&str, &[Value])] = &[
     ("pauses of regions and services", &[("failover/src/pauses.rs", "MOST_PAUSES", "")]),
     (
         "switches that one request sets",
-        &[("state/src/recovery/set_switches.rs", "MOST_SWITCHES", "")],
+        &[("state/src/recovery/set_switches.rs", "MAX_SWITCHES", "")],
     ),
     ("overrides in force", &[("state/src/failover/commands/set_override.rs", "MAX_OVERRIDES", "")]),
     ("alerts", &[("ops/src/alert/mod.rs", "MOST", "")]),

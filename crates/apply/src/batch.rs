@@ -18,9 +18,9 @@ use futures_util::stream;
 use holdfast_client::failure::Failure;
 
 /// Documents under way at once: a fraction of what one connection, and the leader, work on.
-pub(crate) const UNDER_WAY: usize = 64;
+pub(crate) const MAX_CONCURRENT_DOCUMENTS: usize = 64;
 /// Documents of a batch.
-const BATCH: usize = 16 * UNDER_WAY;
+const BATCH: usize = 16 * MAX_CONCURRENT_DOCUMENTS;
 /// The reason of a refusal that another document of the run may lift.
 pub(crate) const NAME_IN_USE: &str = "NAME_IN_USE";
 
@@ -76,7 +76,11 @@ async fn together<D, T>(
         stopped.fetch_or(outcome.as_ref().is_err_and(ends), Ordering::Relaxed);
         Some(outcome)
     };
-    stream::iter(batch.iter().enumerate()).map(one).buffered(UNDER_WAY).collect().await
+    stream::iter(batch.iter().enumerate())
+        .map(one)
+        .buffered(MAX_CONCURRENT_DOCUMENTS)
+        .collect()
+        .await
 }
 
 #[cfg(test)]
@@ -105,7 +109,7 @@ mod tests {
             Ok((*document, number))
         })
         .await;
-        assert_eq!(most.get(), UNDER_WAY);
+        assert_eq!(most.get(), MAX_CONCURRENT_DOCUMENTS);
         let expected = documents.iter().map(|place| Some(Ok::<_, Failure>((*place, place + 5))));
         assert!(came.into_iter().eq(expected));
     }
@@ -125,7 +129,7 @@ mod tests {
         })
         .await;
         assert_eq!(came[3], Some(Err(refused("INVALID_SPEC"))));
-        assert!(begun.get() <= UNDER_WAY, "{} begun", begun.get());
+        assert!(begun.get() <= MAX_CONCURRENT_DOCUMENTS, "{} begun", begun.get());
         assert_eq!(ended.get(), begun.get() - 1);
         assert_eq!(came.len(), BATCH, "of each it is told what came of it");
         assert_eq!(came.iter().flatten().count(), begun.get(), "the others were never sent");

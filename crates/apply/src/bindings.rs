@@ -79,7 +79,7 @@ fn names_of(subject: &str) -> Vec<&str> {
 }
 
 /// The bindings that do not limit some of their subjects, among these roles and bindings.
-pub fn outdone(resources: &[Resource]) -> Vec<RedundantBinding> {
+pub fn find_redundant_bindings(resources: &[Resource]) -> Vec<RedundantBinding> {
     let grants = grants(resources);
     let mut by_subject: BTreeMap<&str, Vec<&Grant<'_>>> = BTreeMap::new();
     for grant in &grants {
@@ -122,7 +122,7 @@ pub(crate) async fn judge(client: &Client, documents: &[Manifest], applied: &mut
     });
     let all: BTreeMap<_, Resource> = stored.chain(documents).map(|one| (one.key(), one)).collect();
     let all: Vec<Resource> = all.into_values().collect();
-    for RedundantBinding { binding: name, subjects, by } in outdone(&all) {
+    for RedundantBinding { binding: name, subjects, by } in find_redundant_bindings(&all) {
         let mut bindings = applied.iter_mut().filter(|one| one.kind == binding);
         if let Some(one) = bindings.find(|one| one.name == name) {
             let subjects = humanize::first(&subjects, MAX_NAMED);
@@ -166,8 +166,8 @@ mod tests {
             subjects: vec!["user:carla".into()],
             by: "people".into(),
         };
-        assert_eq!(outdone(&all), [expected]);
-        assert_eq!(outdone(&all[1..]), [], "nothing else allows it");
+        assert_eq!(find_redundant_bindings(&all), [expected]);
+        assert_eq!(find_redundant_bindings(&all[1..]), [], "nothing else allows it");
     }
 
     #[test]
@@ -179,7 +179,8 @@ mod tests {
     #[test]
     fn only_rights_that_hold_for_a_subject_and_are_wider_count() {
         let is_outdone = |narrow: Value, wide: Value| {
-            let found = outdone(&[binding("narrow", narrow), binding("wide", wide)]);
+            let found =
+                find_redundant_bindings(&[binding("narrow", narrow), binding("wide", wide)]);
             found.iter().any(|one| one.binding == "narrow")
         };
         let to = |role: &str, subject: &str| json!({ "role": role, "subjects": [subject] });

@@ -30,8 +30,8 @@ use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock as _;
 
 pub use self::batch::Sent;
-pub use self::bindings::{RedundantBinding, outdone};
-pub use self::order::{arranged, name_of, sorted};
+pub use self::bindings::{RedundantBinding, find_redundant_bindings};
+pub use self::order::{name_of, sort_by_dependency, sorted};
 pub use self::remote::{MAX_BATCHES, apply_in_agent};
 pub use self::report::{Applied, Report, error_of};
 pub use self::run::{Options, Phase, apply, apply_one, would_change};

@@ -8,7 +8,7 @@ use holdfast_state::resources::revision::DeclarationKey;
 
 /// The documents in the order in which `apply` sends them.
 pub fn sorted(documents: Vec<Manifest>) -> Vec<Manifest> {
-    arranged(documents, |document| document)
+    sort_by_dependency(documents, |document| document)
 }
 
 /// The kind and name of a document, for people.
@@ -46,7 +46,7 @@ pub(crate) fn rank(document: &Manifest) -> usize {
 }
 
 /// Kind by kind, else as written. Only what a document refers to stands before it in any case.
-pub fn arranged<T>(mut all: Vec<T>, document: impl Fn(&T) -> &Manifest) -> Vec<T> {
+pub fn sort_by_dependency<T>(mut all: Vec<T>, document: impl Fn(&T) -> &Manifest) -> Vec<T> {
     all.sort_by_key(|one| rank(document(one)));
     let order = Arrangement::of(all.iter().map(document).collect());
     let mut all: Vec<Option<T>> = all.into_iter().map(Some).collect();

@@ -22,7 +22,7 @@ use crate::batch::Sent;
 use crate::cluster::unanswered;
 use crate::send::MAX_ERRORS;
 use crate::validation::interrupts;
-use crate::warnings::attached;
+use crate::warnings::extract_from_metadata;
 
 /// Of a set, one part in so many may go without a word.
 const MOST_PART: usize = 5;
@@ -198,7 +198,7 @@ async fn delete_one(
                 resources(channel).delete_resource(client.request(message)).await?.map(drop)
             }
         };
-        Ok(attached(response))
+        Ok(extract_from_metadata(response))
     });
     let ((), warnings) = deleted.await?.value;
     Ok(warnings)

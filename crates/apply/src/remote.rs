@@ -61,7 +61,7 @@ pub async fn apply_in_agent(
         Exit::Unavailable,
         format!("cannot {what}: the agent did not report the result"),
     );
-    Some(unknown(lost.next(client.repeat_with_number()).open(true)))
+    Some(unknown(lost.next(client.unknown_outcome_advice()).open(true)))
 }
 
 fn request_messages(

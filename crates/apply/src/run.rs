@@ -147,11 +147,11 @@ async fn add_warnings(client: &Client, documents: &[Manifest], report: &mut Repo
 
 fn refuse_warnings(report: &mut Report) {
     let applied = report.applied();
-    refuse_warned(&mut report.documents, |one| warnings_of(one, &applied));
-    refuse_warned(&mut report.deletions, Vec::clone);
+    fail_results_with_warnings(&mut report.documents, |one| warnings_of(one, &applied));
+    fail_results_with_warnings(&mut report.deletions, Vec::clone);
 }
 
-fn refuse_warned<T>(results: &mut [Sent<T>], warnings: impl Fn(&T) -> Vec<String>) {
+fn fail_results_with_warnings<T>(results: &mut [Sent<T>], warnings: impl Fn(&T) -> Vec<String>) {
     for result in results.iter_mut().flatten() {
         let found = result.as_ref().map(&warnings).unwrap_or_default();
         if !found.is_empty() {

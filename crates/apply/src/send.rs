@@ -75,7 +75,8 @@ pub(crate) async fn all(
         let send = async |document: &Manifest, part| {
             let (adapted, warning) = exported::without_windows(document, &skipped_windows).unzip();
             let document = adapted.as_ref().unwrap_or(document);
-            let outcome = Box::pin(to_owner(client, document, &index, part, pass)).await;
+            let outcome =
+                Box::pin(send_to_owning_group(client, document, &index, part, pass)).await;
             // A name in use counts only at the second attempt, whose number is beyond the documents.
             let is_final =
                 |it: &Failure| it.reason() != Some(batch::NAME_IN_USE) || part >= documents.len();
@@ -101,7 +102,7 @@ pub(crate) async fn all(
 }
 
 /// Sends a document to the group that owns it.
-async fn to_owner(
+async fn send_to_owning_group(
     client: &Client,
     document: &Manifest,
     index: &DocumentIndex<'_>,
@@ -188,7 +189,7 @@ pub(crate) async fn judge_targets(
     documents: &[Manifest],
     applied: &mut [Applied],
 ) {
-    let (services, mut left) = (lints::names_of_services(documents), lints::MAX_ASKED);
+    let (services, mut left) = (lints::names_of_services(documents), lints::MAX_NAME_LOOKUPS);
     for (document, applied) in documents.iter().zip(applied) {
         if let Manifest::Zone(zone) = document
             && applied.changed
@@ -244,7 +245,7 @@ async fn resource(
     let what = format!("apply {kind} {name}");
     let answer = client.settle(what, async |channel| {
         let request = client.request(message.clone());
-        resources(channel).apply_resource(request).await.map(warnings::attached)
+        resources(channel).apply_resource(request).await.map(warnings::extract_from_metadata)
     });
     let (pb::ApplyResourceResponse { index, revision, changed }, provider_warnings) =
         match answer.await {
@@ -298,7 +299,7 @@ pub async fn zone(
 ) -> Result<Applied, Failure> {
     let mut applied = zone_alone(client, zone, part, condition).await?;
     if applied.changed {
-        let (services, mut left) = (BTreeSet::new(), lints::MAX_ASKED);
+        let (services, mut left) = (BTreeSet::new(), lints::MAX_NAME_LOOKUPS);
         let told = lints::without_target(client, zone, &services, &mut left).await;
         applied.warnings.extend(told);
     }
@@ -350,7 +351,7 @@ async fn zone_alone(
             .missing_keys
             .iter()
             .map(|one| warnings::missing_key(client, zone, one))
-            .chain(lints::emptied(zone, answer.records_before as usize))
+            .chain(lints::removed_records_warning(zone, answer.records_before as usize))
             .chain(warnings::removed_name_servers(zone, &answer.removed_name_servers))
             .chain(lints::of_zone(zone))
             .chain(warnings::drift(client, answer.index))
@@ -409,8 +410,8 @@ fn service_result(client: &Client, service: &Service, answer: pb::ApplyServiceRe
     let floor = Floor::Set(Duration::from_millis(answer.ttl_floor_ms));
     let mut warnings = lints::of_service(service, floor, crate::now());
     warnings.extend(lints::gone(&service.id, &answer.endpoints_gone));
-    warnings.extend(lints::in_clear(&service.id, &answer.secrets_in_clear));
-    warnings.extend(lints::too_slow(&service.id, &answer.recovery_shortfall));
+    warnings.extend(lints::plaintext_secrets_warning(&service.id, &answer.secrets_in_clear));
+    warnings.extend(lints::missed_rto_warning(&service.id, &answer.recovery_shortfall));
     warnings.extend(warnings::drift(client, answer.index));
     warnings.extend(answer.provider_warnings);
     if !answer.loops_through.is_empty() {

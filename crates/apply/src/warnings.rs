@@ -73,7 +73,7 @@ pub(crate) fn missing_key(client: &Client, zone: &Zone, key: &pb::MissingKey) ->
 }
 
 /// Pairs a response's message with the warnings in its metadata.
-pub(crate) fn attached<T>(response: Response<T>) -> Response<(T, Vec<String>)> {
+pub(crate) fn extract_from_metadata<T>(response: Response<T>) -> Response<(T, Vec<String>)> {
     let values = response.metadata().get_all_bin(WARNING_METADATA);
     let decoded = values.iter().filter_map(|value| value.to_bytes().ok());
     let warnings = decoded.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();

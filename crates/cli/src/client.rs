@@ -1,7 +1,7 @@
 //! The API client, and constructors of the gRPC clients.
 
 pub use holdfast_client::stubs::*;
-pub(crate) use holdfast_client::{Answer, Client, Member, passes_over, rpc};
+pub(crate) use holdfast_client::{Answer, Client, Member, rpc, should_try_next_member};
 
 /// The serial of the certificate that new connections present.
 pub(crate) fn certificate_serial(client: &Client) -> Option<String> {

@@ -31,7 +31,9 @@ fn tls_options(options: &Options) -> ContextTls {
 fn chosen_context(options: &Options) -> Result<ContextFile, Failure> {
     match context_path(options) {
         Some(path) => ContextFile::read(&path),
-        None if options.endpoint.is_empty() => Ok(ContextFile::of_trial().unwrap_or_default()),
+        None if options.endpoint.is_empty() => {
+            Ok(ContextFile::for_trial_agent().unwrap_or_default())
+        }
         None => Ok(ContextFile::default()),
     }
 }

@@ -165,7 +165,7 @@ async fn show_early(
     session: &Session,
     finished: &RefCell<Vec<(String, Output)>>,
 ) -> Failure {
-    client.groups_heard().await;
+    client.await_region_groups().await;
     if !session.out.format.is_text() {
         return std::future::pending().await;
     }
@@ -188,11 +188,11 @@ pub(crate) fn in_all<T>(
     client: &Client,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
 ) -> impl Future<Output = Vec<(String, Result<T, Failure>)>> {
-    in_all_within(client, presence_limit, work)
+    in_all_with_timeout(client, first_response_timeout, work)
 }
 
 /// As [`in_all`], with another limit for the first response of a region group.
-pub(crate) async fn in_all_within<T>(
+pub(crate) async fn in_all_with_timeout<T>(
     client: &Client,
     limit: fn(&Client) -> Duration,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
@@ -207,7 +207,7 @@ pub(crate) async fn in_all_within<T>(
     let regions = async {
         done.run_until_cancelled(learn_groups(client)).await;
         join_all(client.other_groups().into_iter().map(async |name: String| {
-            let came = match present_within(client, &name, limit(client)).await {
+            let came = match connect_with_timeout(client, &name, limit(client)).await {
                 Ok(group) => work(group.one_of_all()).await,
                 Err(failure) => Err(failure),
             };
@@ -230,17 +230,21 @@ async fn learn_groups(client: &Client) {
         std::future::pending::<()>().await;
     };
     tokio::select! {
-        () = client.groups_heard() => {}
+        () = client.await_region_groups() => {}
         () = asking => {}
     }
 }
 
-fn presence_limit(client: &Client) -> Duration {
+fn first_response_timeout(client: &Client) -> Duration {
     if client.is_limited() { client.timeout() } else { PRESENT_WITHIN + client.leeway() }
 }
 
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.
-async fn present_within(client: &Client, name: &str, within: Duration) -> Result<Client, Failure> {
+async fn connect_with_timeout(
+    client: &Client,
+    name: &str,
+    within: Duration,
+) -> Result<Client, Failure> {
     let group = client.in_group(name).with_as_of(AsOf::default());
     let what = "reach the group";
     let look = rpc!(group.call(what), cluster.get_cluster(pb::GetClusterRequest::default()));

@@ -15,7 +15,7 @@ use crate::output::note;
 /// The list of members that the agent of an `init` or `join` host keeps, relative to its context.
 const LOCAL_MEMBERS: &str = "tls/members";
 
-static RUNNING: Mutex<BTreeMap<Configuration, Refresher>> = Mutex::new(BTreeMap::new());
+static RUNNING_REFRESHERS: Mutex<BTreeMap<Configuration, Refresher>> = Mutex::new(BTreeMap::new());
 
 /// What the addresses in `--endpoint` mean. Those of a context are always seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(crate) fn attach(client: Client, options: &Options, endpoints: Endpoints) ->
     let mut files = [&context, &options.cert, &options.ca].into_iter().flatten();
     let file = files.find(|file| file.is_file()).cloned().or_else(|| context_path(options));
     let key = Configuration { file, endpoints: client.members(), discovers };
-    let mut running = RUNNING.lock();
+    let mut running = RUNNING_REFRESHERS.lock();
     let refresher = running.entry(key).or_insert_with_key(|key| {
         let listed = context
             .as_ref()
@@ -58,6 +58,6 @@ pub(crate) fn attach(client: Client, options: &Options, endpoints: Endpoints) ->
 
 /// Lets the refreshers store what they have learned, before the process exits.
 pub(crate) fn finish() {
-    let running = std::mem::take(&mut *RUNNING.lock());
+    let running = std::mem::take(&mut *RUNNING_REFRESHERS.lock());
     running.into_values().for_each(Refresher::finish);
 }

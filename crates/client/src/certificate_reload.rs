@@ -20,9 +20,9 @@ use crate::failure::Failure;
 use crate::store::{Store, document_name};
 
 /// Pause between two looks at the files.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+const FILE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Time in which `ca renew` replaces the second half of a pair.
-const OTHER_HALF: Duration = Duration::from_millis(200);
+const KEY_PAIR_WRITE_GRACE: Duration = Duration::from_millis(200);
 
 /// A file that the cluster can update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ pub(crate) enum Part {
 
 /// The newest usable certificate of some files.
 #[derive(Debug)]
-pub struct Following {
+pub struct ReloadingCertificate {
     files: TlsFiles,
     store: Store,
     material: Mutex<Arc<TlsMaterial>>,
@@ -42,12 +42,12 @@ pub struct Following {
     lines: Mutex<Vec<Weak<Mutex<Line>>>>,
 }
 
-impl Following {
+impl ReloadingCertificate {
     /// Reads the files now, and again until the result is dropped. Errors: what is wrong with them now.
     pub fn begin(files: TlsFiles, store: Store, now: Timestamp) -> Result<Arc<Self>, TlsError> {
         let first = load(&files, &store, now).or_else(|error| match error {
             TlsError::KeyMismatch { .. } => {
-                std::thread::park_timeout(OTHER_HALF);
+                std::thread::park_timeout(KEY_PAIR_WRITE_GRACE);
                 load(&files, &store, now)
             }
             other => Err(other),
@@ -194,9 +194,9 @@ fn lock_directory(file: &Path) -> Result<Option<File>, Failure> {
     }
 }
 
-fn follow(following: &Weak<Following>) {
+fn follow(following: &Weak<ReloadingCertificate>) {
     loop {
-        std::thread::park_timeout(LOOK_EVERY);
+        std::thread::park_timeout(FILE_POLL_INTERVAL);
         let Some(following) = following.upgrade() else { return };
         // The refresher reports files that stay unusable.
         let _ = following.reload();
@@ -234,7 +234,7 @@ mod tests {
             ca: vec![put("ca.pem", authority.cert_pem())],
         };
         let store = Store::default();
-        let following = Following::begin(files.clone(), store.clone(), now).unwrap();
+        let following = ReloadingCertificate::begin(files.clone(), store.clone(), now).unwrap();
         let before = following.material();
         let certify = |days| {
             authority.certify(&subject, &before.certificate().public_key, now, days).unwrap()

@@ -49,21 +49,21 @@ use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
 use crate::roster::SharedRoster;
 
 /// The least time that one member gets, however many are left.
-const LEAST_ATTEMPT: Duration = Duration::from_millis(500);
+const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
 /// How long a member is waited for before the next one is asked as well.
 const HEAD_START: Duration = Duration::from_millis(300);
 /// How many members are asked at the same time, at the most.
-const AT_ONCE: usize = 2;
+const MAX_CONCURRENT_ATTEMPTS: usize = 2;
 /// How the problem of a member that gave no answer begins.
-const SILENCE: &str = "no response within";
+const NO_RESPONSE_PREFIX: &str = "no response within";
 /// Why a member does not answer that is asked in clear text.
 const EXPECTS_TLS: &str = "it speaks TLS";
 /// How long a member may take to show that it speaks TLS.
-const LOOK: Duration = Duration::from_millis(300);
+const TLS_DETECTION_TIMEOUT: Duration = Duration::from_millis(300);
 /// The reason of a member that does not know whether a change was made.
 const OUTCOME_UNKNOWN: &str = "OUTCOME_UNKNOWN";
 /// The reasons of refusals that have the code of a busy member's, and are final.
-const FULL: [&str; 2] = ["LIMIT_REACHED", "QUOTA_EXCEEDED"];
+const LIMIT_REFUSAL_REASONS: [&str; 2] = ["LIMIT_REACHED", "QUOTA_EXCEEDED"];
 /// The header that carries the number of a request that only reads.
 const REQUEST_HEADER: &str = "x-request-id";
 
@@ -281,7 +281,7 @@ impl Client {
 
     /// Waits no longer than this for one member from now on.
     pub fn hurry(&mut self, patience: Duration) {
-        self.patience = patience.max(LEAST_ATTEMPT);
+        self.patience = patience.max(MIN_ATTEMPT_TIMEOUT);
     }
 
     /// How long one member may take. In a hurry, far agents still have their leeway.
@@ -350,7 +350,7 @@ impl Client {
     }
 
     /// As [`Client::call`], for what does no harm twice: a busy member is passed over as well.
-    pub async fn call_harmless<T>(
+    pub async fn call_idempotent<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
@@ -385,23 +385,23 @@ impl Client {
         was_open: bool,
         on_pass_over: &dyn Fn(String),
     ) -> Result<Answer<()>, Failure> {
-        let mut passed = Passed::default();
+        let mut passed = FailedAttempts::default();
         let mut untried = VecDeque::from(addresses);
         let mut asked = FuturesUnordered::new();
         loop {
             if self.remaining().is_zero() && !passed.tried.is_empty() {
                 untried.retain(|address| self.is_configured(address));
             }
-            if asked.len() < AT_ONCE
+            if asked.len() < MAX_CONCURRENT_ATTEMPTS
                 && let Some(address) = untried.pop_front()
             {
                 let limit = self.attempt_limit(self.agents_sharing_deadline(&address, &untried));
                 asked.push(self.ask_one(self.member(&address)?, limit, attempt));
             }
-            let may_begin = !untried.is_empty() && asked.len() < AT_ONCE;
+            let may_begin = !untried.is_empty() && asked.len() < MAX_CONCURRENT_ATTEMPTS;
             let alone_for = if may_begin { HEAD_START } else { Duration::MAX };
             let Ok(next) = tokio::time::timeout(alone_for, asked.next()).await else { continue };
-            let Some(Asked { address, limit, said, speaks_tls }) = next else {
+            let Some(AttemptResult { address, limit, said, speaks_tls }) = next else {
                 return Err(self.unanswered(what, passed));
             };
             let status = match said {
@@ -418,7 +418,8 @@ impl Client {
             };
             // A busy member says nothing of what another one may have done, or is doing.
             let is_open = was_open || passed.is_open || !asked.is_empty();
-            let is_final = |said: &&Status| !(passes_over(said) || is_open && is_busy(said));
+            let is_final =
+                |said: &&Status| !(should_try_next_member(said) || is_open && is_busy(said));
             if let Some(status) = status.as_ref().filter(is_final) {
                 let failure = Failure::refused(what, status).request(self.request_id);
                 let failure = self.with_other_groups(failure);
@@ -435,7 +436,7 @@ impl Client {
         member: Member,
         limit: Duration,
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
-    ) -> Asked {
+    ) -> AttemptResult {
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
         let channel = member.channel(&self.connection.security);
         let asking = async {
@@ -456,7 +457,7 @@ impl Client {
             Some(Err(status)) => self.needs_tls(&member.address, Some(status)).await,
             None => self.needs_tls(&member.address, None).await,
         };
-        Asked { address: member.address, limit, said, speaks_tls }
+        AttemptResult { address: member.address, limit, said, speaks_tls }
     }
 
     /// Whether a member gave no answer because it speaks TLS, and is asked in clear text.
@@ -482,15 +483,15 @@ impl Client {
         let share = u32::try_from(left).unwrap_or(u32::MAX).max(1);
         let remaining = self.remaining();
         let limit = (remaining / share + 2 * self.leeway()).min(remaining);
-        limit.min(self.patience()).max(LEAST_ATTEMPT)
+        limit.min(self.patience()).max(MIN_ATTEMPT_TIMEOUT)
     }
 
-    fn unanswered(&self, what: &str, passed: Passed) -> Failure {
+    fn unanswered(&self, what: &str, passed: FailedAttempts) -> Failure {
         let failure = match &passed.telling {
             Some(status) => {
                 let failure = Failure::refused(what, status);
                 if failure.reason() == Some(OUTCOME_UNKNOWN) {
-                    failure.instead(self.repeat_with_number())
+                    failure.instead(self.unknown_outcome_advice())
                 } else {
                     failure
                 }
@@ -505,14 +506,14 @@ impl Client {
     }
 
     /// Returns the next step after a change whose outcome is unknown.
-    pub fn repeat_with_number(&self) -> String {
+    pub fn unknown_outcome_advice(&self) -> String {
         format!(
             "retry the command with --request-id {}, so that it is applied only once",
             self.request_id
         )
     }
 
-    fn next_when_unanswered(&self, passed: &Passed) -> String {
+    fn next_when_unanswered(&self, passed: &FailedAttempts) -> String {
         let tried = &passed.tried;
         // The fragments below are those of hyper and rustls, which tonic reports as text.
         let says =
@@ -539,7 +540,7 @@ impl Client {
             }
             _ if passed.timed_out || tried.iter().any(is_silent) => {
                 let look = "check the network, and the log and open file limit of any agent that does not respond";
-                return format!("{look}; for a change, {}", self.repeat_with_number());
+                return format!("{look}; for a change, {}", self.unknown_outcome_advice());
             }
             _ => {
                 "use another agent with --endpoint HOST:PORT, or check that the agents are running \
@@ -554,7 +555,7 @@ impl Client {
 type Attempt<'a> = LocalBoxFuture<'a, Result<Response<()>, Status>>;
 
 /// What came of asking one member.
-struct Asked {
+struct AttemptResult {
     address: String,
     /// How long it had.
     limit: Duration,
@@ -566,7 +567,7 @@ struct Asked {
 
 /// The members that were passed over.
 #[derive(Debug, Default)]
-struct Passed {
+struct FailedAttempts {
     tried: Vec<Tried>,
     /// What one of them said of itself.
     telling: Option<Status>,
@@ -578,7 +579,7 @@ struct Passed {
     expects_tls: bool,
 }
 
-impl Passed {
+impl FailedAttempts {
     /// `status`: what it said; it was silent where there is none.
     fn add(&mut self, member: &str, status: Option<Status>, limit: Duration, is_tls: bool) {
         let problem = match &status {
@@ -587,7 +588,7 @@ impl Passed {
             Some(status) if status.code() != Code::Cancelled => problem_of(status),
             _ => {
                 self.timed_out = true;
-                silence(limit)
+                no_response_message(limit)
             }
         };
         self.expects_tls |= is_tls;
@@ -622,7 +623,7 @@ async fn expects_tls(address: &str) -> bool {
         stream.read_u8().await.ok()
     };
     // The type of the record (RFC 8446, 5.1).
-    tokio::time::timeout(LOOK, look).await == Ok(Some(21))
+    tokio::time::timeout(TLS_DETECTION_TIMEOUT, look).await == Ok(Some(21))
 }
 
 /// The moment of an HTTP date (RFC 9110, 5.6.7).
@@ -631,19 +632,20 @@ fn parse_date(text: &str) -> Option<Timestamp> {
     u64::try_from(zoned.timestamp().as_millisecond()).ok().map(Timestamp)
 }
 
-fn silence(limit: Duration) -> String {
-    format!("{SILENCE} {}ms", limit.as_millis())
+fn no_response_message(limit: Duration) -> String {
+    format!("{NO_RESPONSE_PREFIX} {}ms", limit.as_millis())
 }
 
 /// Whether another member may do better.
-pub fn passes_over(status: &Status) -> bool {
+pub fn should_try_next_member(status: &Status) -> bool {
     status.source().is_some()
         || matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled)
 }
 
 /// Whether a member refuses everything for a moment, since too much is asked at once.
 fn is_busy(status: &Status) -> bool {
-    status.code() == Code::ResourceExhausted && FULL.iter().all(|full| problem_of(status) != *full)
+    status.code() == Code::ResourceExhausted
+        && LIMIT_REFUSAL_REASONS.iter().all(|full| problem_of(status) != *full)
 }
 
 /// Whether a member that was passed over may have done what was asked: it does not say that it has not, and was reached.

@@ -12,7 +12,7 @@ use holdfast_wire::tls::{CertificateFacts, TlsFiles, TlsMaterial};
 use tonic::metadata::{Ascii, MetadataValue};
 use tonic::transport::{Certificate, ClientTlsConfig};
 
-use crate::certificate_reload::Following;
+use crate::certificate_reload::ReloadingCertificate;
 use crate::failure::Failure;
 use crate::store::Store;
 
@@ -48,7 +48,7 @@ pub trait TokenSource: Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub enum Security {
     /// Mutual TLS.
-    Mutual(Arc<Following>),
+    Mutual(Arc<ReloadingCertificate>),
     /// TLS with a bearer token.
     Bearer(Arc<dyn TokenSource>),
     /// Nobody proves anything; on loopback only.
@@ -59,7 +59,7 @@ impl Security {
     /// Uses a client certificate, and follows its renewals. Errors: a file is not usable.
     pub fn mutual_tls(files: TlsFiles, now: Timestamp) -> Result<Self, Failure> {
         let store = Store::beside(&files.cert);
-        let certificate = Following::begin(files, store, now);
+        let certificate = ReloadingCertificate::begin(files, store, now);
         certificate.map(Self::Mutual).map_err(|error| Failure::error(error.to_string()))
     }
 

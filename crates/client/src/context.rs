@@ -78,7 +78,7 @@ impl ContextFile {
     }
 
     /// The context of this host's agent if it runs without TLS, as the package's trial agent does.
-    pub fn of_trial() -> Option<Self> {
+    pub fn for_trial_agent() -> Option<Self> {
         let path = Path::new(SYSTEM_CONTEXT).with_file_name("holdfast.toml");
         let config: toml::Table = std::fs::read_to_string(path).ok()?.parse().ok()?;
         let plaintext = config.get("tls")?.get("insecure_plaintext")?.as_bool()?;

@@ -43,7 +43,7 @@ use holdfast_types::seam::Clock as _;
 pub use crate::app::{
     Config, Endpoint, Holdfast, Registration, ServiceState, Watch, shutdown_signal,
 };
-pub use crate::client::{Answer, AsOf, Client, Member, passes_over, value_of};
+pub use crate::client::{Answer, AsOf, Client, Member, should_try_next_member, value_of};
 pub use crate::group_hints::GroupHints;
 
 /// Tells people something beside the output.

@@ -20,7 +20,7 @@ pub const MEMBERS: &str = "members";
 pub type Documents = BTreeMap<String, String>;
 
 /// What this process could not write to any directory.
-static UNWRITTEN: LazyLock<Arc<Mutex<Documents>>> = LazyLock::new(Arc::default);
+static UNWRITTEN_DOCUMENTS: LazyLock<Arc<Mutex<Documents>>> = LazyLock::new(Arc::default);
 
 /// A client's state. Clones share it; the default is in memory only.
 #[derive(Debug, Clone, Default)]
@@ -48,7 +48,7 @@ impl Store {
     }
 
     fn in_directories(directories: Vec<PathBuf>) -> Self {
-        Self { directories, memory: Arc::clone(&UNWRITTEN) }
+        Self { directories, memory: Arc::clone(&UNWRITTEN_DOCUMENTS) }
     }
 
     /// The documents that are in no directory, for a caller that persists them elsewhere.
@@ -61,11 +61,12 @@ impl Store {
         if let Some(text) = self.memory().get(name) {
             return Some(text.clone());
         }
-        let versions = self.directories.iter().filter(|one| is_ours(one)).filter_map(|directory| {
-            let file = File::open(path(directory, name)).ok()?;
-            let metadata = file.metadata().ok().filter(|metadata| metadata.uid() == user())?;
-            Some((metadata.modified().ok()?, io::read_to_string(file).ok()?))
-        });
+        let versions =
+            self.directories.iter().filter(|one| has_trusted_owner(one)).filter_map(|directory| {
+                let file = File::open(path(directory, name)).ok()?;
+                let metadata = file.metadata().ok().filter(|metadata| metadata.uid() == user())?;
+                Some((metadata.modified().ok()?, io::read_to_string(file).ok()?))
+            });
         versions.max().map(|(_, text)| text)
     }
 
@@ -107,7 +108,7 @@ fn path(directory: &Path, name: &str) -> PathBuf {
 }
 
 /// Whether this user or root owns a directory. Anyone can create one in `/var/tmp`.
-fn is_ours(directory: &Path) -> bool {
+fn has_trusted_owner(directory: &Path) -> bool {
     fs::symlink_metadata(directory).is_ok_and(|metadata| [0, user()].contains(&metadata.uid()))
 }
 
@@ -115,7 +116,7 @@ fn is_ours(directory: &Path) -> bool {
 /// the old owner: several commands may write at once, in a directory that other users can write.
 fn write_to_directory(directory: &Path, name: &str, text: &str) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
-    if !is_ours(directory) {
+    if !has_trusted_owner(directory) {
         return Err(io::ErrorKind::PermissionDenied.into());
     }
     let prefix = format!(".holdfast-draft-{}-{name}.", user());

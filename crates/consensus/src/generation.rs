@@ -192,7 +192,7 @@ impl CurrentGeneration {
     }
 
     /// Sends and accepts messages in the generation of the ordered recovery from now on.
-    pub(crate) fn enter_ordered(&self) {
+    pub(crate) fn enter_recovery_generation(&self) {
         self.number.store(self.lock().number, Ordering::SeqCst);
     }
 

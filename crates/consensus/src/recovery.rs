@@ -138,7 +138,7 @@ impl Recovery {
     /// Appends it through a running Raft, from which the caller keeps all messages of peers.
     ///
     /// Errors: the group has to be restarted, which completes the recovery.
-    pub(crate) async fn carry_out_running(
+    pub(crate) async fn append_through_running_raft(
         &self,
         raft: &Raft,
         log: &LogStore,
@@ -152,7 +152,7 @@ impl Recovery {
         let last = log.last_id().filter(|last| Some(last.index) >= known);
         let last =
             last.ok_or_else(|| Error::other("the Raft log ends before the snapshot's index"))?;
-        generation.enter_ordered();
+        generation.enter_recovery_generation();
         append(raft, leader, Some(last), self.entries(leader, last.index + 1)?).await?;
         generation.settle()?;
         raft.trigger().elect(false).await.map_err(|error| Error::other(error.to_string()))

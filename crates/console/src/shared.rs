@@ -121,7 +121,9 @@ impl SharedConsole {
                 return self.finish_sign_in(&head, page).await;
             }
             (&Method::GET, "auth/sign-in") => return self.start_sign_in("/", Prompt::Always).await,
-            (&Method::GET, sign_in::CHOICE) => return self.start_chosen_sign_in(&head).await,
+            (&Method::GET, sign_in::START_SIGN_IN_PATH) => {
+                return self.start_chosen_sign_in(&head).await;
+            }
             (&Method::GET, "auth/signed-out") => return Notice::signed_out().into_response(),
             (&Method::POST, "auth/sign-out") => return self.sign_out(&head.headers).await,
             _ => {}

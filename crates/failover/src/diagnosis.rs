@@ -17,11 +17,11 @@ pub const DETACH_WITHIN: Duration = Duration::from_secs(20);
 /// Time limit of a test commit, and the pause between two.
 pub const TEST_PERIOD: Duration = Duration::from_secs(10);
 /// Time without its symptom after which a failover has helped.
-const HELPED_AFTER: Duration = Duration::from_secs(120);
+const FAILOVER_SUCCESS_PERIOD: Duration = Duration::from_secs(120);
 /// Time from a failover that did not help to the next. It doubles with each further one.
-const FIRST_HOLD: Duration = Duration::from_secs(30);
+const INITIAL_FAILOVER_BACKOFF: Duration = Duration::from_secs(30);
 /// The longest such time, which also applies while the writer passes test commits.
-const LONGEST_HOLD: Duration = Duration::from_secs(1800);
+const MAX_FAILOVER_BACKOFF: Duration = Duration::from_secs(1800);
 
 /// A row of the table.
 #[derive(Debug)]
@@ -202,18 +202,18 @@ impl From<FailureKind> for Symptom {
 
 impl Symptom {
     /// Returns `true` if the server has answered, and named its problem.
-    pub fn names_cause(self) -> bool {
+    pub fn has_explicit_cause(self) -> bool {
         self < Self::Failing
     }
 
     /// Combines the observers of a check: more than half of them see this symptom or a worse one.
-    pub fn of_observers(mut seen: Vec<Self>) -> Option<Self> {
+    pub fn combine_observers(mut seen: Vec<Self>) -> Option<Self> {
         seen.sort_unstable();
         seen.get(seen.len().checked_sub(1)? / 2).copied()
     }
 
     /// Combines the failed checks of an endpoint. A named cause explains the other failures.
-    pub fn of_checks(failed: impl Iterator<Item = Self>) -> Option<Self> {
+    pub fn combine_failed_checks(failed: impl Iterator<Item = Self>) -> Option<Self> {
         failed.max_by_key(|symptom| (*symptom != Self::Failing, *symptom))
     }
 }
@@ -310,17 +310,17 @@ pub struct LastFailover {
 impl LastFailover {
     /// Returns `true` if the symptom has stayed away for long enough.
     pub fn has_helped(&self, now: Timestamp) -> bool {
-        now >= self.seen_at + HELPED_AFTER
+        now >= self.seen_at + FAILOVER_SUCCESS_PERIOD
     }
 
     /// Returns the time until which a writer with the same symptom is kept.
     ///
     /// Every hold ends, because the second server may have failed for a reason of its own.
     pub fn holds_until(&self, diagnosis: &Diagnosis) -> Timestamp {
-        let hold = FIRST_HOLD.saturating_mul(2_u32.saturating_pow(self.repeats));
-        let until = self.at + hold.min(LONGEST_HOLD);
+        let hold = INITIAL_FAILOVER_BACKOFF.saturating_mul(2_u32.saturating_pow(self.repeats));
+        let until = self.at + hold.min(MAX_FAILOVER_BACKOFF);
         match (diagnosis.symptom, diagnosis.test_commit) {
-            (_, TestCommit::Passed) => diagnosis.since + LONGEST_HOLD,
+            (_, TestCommit::Passed) => diagnosis.since + MAX_FAILOVER_BACKOFF,
             (Symptom::Failing, TestCommit::Untested) => until.max(diagnosis.since + TEST_PERIOD),
             _ => until,
         }
@@ -348,14 +348,23 @@ mod tests {
 
     #[test]
     fn one_observer_neither_causes_nor_prevents_a_failover() {
-        assert_eq!(Symptom::of_observers([Dead, Overloaded, Overloaded].into()), Some(Overloaded));
-        assert_eq!(Symptom::of_observers([Failing, Overloaded].into()), Some(Overloaded));
-        assert_eq!(Symptom::of_observers([Failing, AwaitsStandby, Dead].into()), Some(Failing));
+        assert_eq!(
+            Symptom::combine_observers([Dead, Overloaded, Overloaded].into()),
+            Some(Overloaded)
+        );
+        assert_eq!(Symptom::combine_observers([Failing, Overloaded].into()), Some(Overloaded));
+        assert_eq!(
+            Symptom::combine_observers([Failing, AwaitsStandby, Dead].into()),
+            Some(Failing)
+        );
     }
 
     #[test]
     fn a_named_cause_explains_other_failures_but_not_a_missing_heartbeat() {
-        assert_eq!(Symptom::of_checks([Overloaded, Failing].into_iter()), Some(Overloaded));
-        assert_eq!(Symptom::of_checks([Overloaded, Dead].into_iter()), Some(Dead));
+        assert_eq!(
+            Symptom::combine_failed_checks([Overloaded, Failing].into_iter()),
+            Some(Overloaded)
+        );
+        assert_eq!(Symptom::combine_failed_checks([Overloaded, Dead].into_iter()), Some(Dead));
     }
 }

@@ -392,7 +392,7 @@ impl Sampler {
         let settled = self.state == ObserverState::Down && self.failure.is_some();
         // A named cause can hold back a failover, so it must not outlive varying failures.
         let known = self.failure.as_ref().map(|known| known.kind);
-        let named = known.filter(|kind| Symptom::from(*kind).names_cause());
+        let named = known.filter(|kind| Symptom::from(*kind).has_explicit_cause());
         let continues = |other: &Failure| {
             other == failure || named.is_some_and(|kind| kind != other.kind && kind != failure.kind)
         };

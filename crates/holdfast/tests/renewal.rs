@@ -36,7 +36,7 @@ fn issue_aged(sandbox: &Sandbox, role: CertificateRole, name: &str, temporary: b
         Subject { role, name: name.into(), groups: vec![], dns_names: vec![], addresses: vec![] };
     let then = clock::now().before(Duration::from_secs(25 * 86_400));
     let terms = Terms { temporary, ..Terms::days(30).expect("possible") };
-    let issued = authority.issue_on(&subject, then, terms).expect("issued");
+    let issued = authority.issue_with_terms(&subject, then, terms).expect("issued");
     write(sandbox, &format!("{name}.pem"), &issued.cert_pem);
     write(sandbox, &format!("{name}.key"), &issued.key_pem);
 }

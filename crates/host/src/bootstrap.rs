@@ -5,7 +5,7 @@
 use std::path::Path;
 
 /// The file in the data directory that permits founding. The agent deletes it afterwards.
-pub const PERMIT: &str = "bootstrap";
+pub const PERMIT_FILE: &str = "bootstrap";
 
 /// Returns `true` if `holdfast init` created the configuration `text`, which is stored at `path`.
 ///

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use holdfast_client::certificate_reload::Following;
+use holdfast_client::certificate_reload::ReloadingCertificate;
 use holdfast_client::connection::{Connection, Security};
 use holdfast_client::failure::Failure;
 use holdfast_client::refresher::{Refresher, Settings};
 use holdfast_client::store::Store;
-use holdfast_client::{Client, passes_over};
+use holdfast_client::{Client, should_try_next_member};
 use holdfast_host::SystemClock;
 use holdfast_types::seam::Clock as _;
 use holdfast_types::{RequestId, ServiceId};
@@ -22,7 +22,7 @@ use crate::options::Options;
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Time that all agents together have for it.
 const TIMEOUT: Duration = Duration::from_secs(60);
-const UNUSABLE: &str = "cannot load the certificate for Holdfast";
+const CERTIFICATE_LOAD_ERROR: &str = "cannot load the certificate for Holdfast";
 
 /// The Raft group that is to respond.
 #[derive(Debug, Clone, Copy)]
@@ -44,14 +44,15 @@ impl Agents {
         use TlsError::{AuthorityEnded, Expired, WrongAuthority};
         match TlsMaterial::load(&files(options), SystemClock.now()) {
             Ok(_) | Err(Expired { .. } | AuthorityEnded { .. } | WrongAuthority { .. }) => Ok(()),
-            Err(error) => Err(error).context(UNUSABLE),
+            Err(error) => Err(error).context(CERTIFICATE_LOAD_ERROR),
         }
     }
 
     /// Errors: there is no usable certificate.
     pub(crate) fn new(options: &Options, store: Store) -> Result<Self> {
-        let certificate = Following::begin(files(options), store.clone(), SystemClock.now());
-        let security = Security::Mutual(certificate.context(UNUSABLE)?);
+        let certificate =
+            ReloadingCertificate::begin(files(options), store.clone(), SystemClock.now());
+        let security = Security::Mutual(certificate.context(CERTIFICATE_LOAD_ERROR)?);
         let connection = Connection { members: options.agents.clone(), security, group: None };
         let settings = Settings { discovers: true, local_members: Vec::new(), store, report: log };
         let refresher = Refresher::start(&connection, settings);
@@ -74,7 +75,7 @@ impl Agents {
         };
         let client = client.numbered(RequestId(uuid::Uuid::new_v4().as_u128()));
         let asked = client.call("reach Holdfast", async |channel| {
-            keep_final(send(channel, client.request(message.clone())).await)
+            final_outcome_or_retry(send(channel, client.request(message.clone())).await)
         });
         let answer = asked.await.map_err(|failure| unavailable(&failure))?;
         self.client.prefer(&client.last_asked());
@@ -92,14 +93,14 @@ fn log(text: &str) {
 }
 
 /// Wraps a final outcome for the registrar. Errors: another agent may succeed.
-fn keep_final<R>(
+fn final_outcome_or_retry<R>(
     outcome: Result<Response<R>, Status>,
 ) -> Result<Response<Result<Response<R>, Status>>, Status> {
     match outcome {
         Ok(response) => {
             Ok(Response::from_parts(response.metadata().clone(), Ok(response), Extensions::new()))
         }
-        Err(status) if passes_over(&status) => Err(status),
+        Err(status) if should_try_next_member(&status) => Err(status),
         Err(status) => match status.code() {
             Code::Unimplemented => {
                 Err(Status::unavailable("the agent has no registration leases; upgrade it"))

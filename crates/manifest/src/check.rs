@@ -31,7 +31,7 @@ use holdfast_types::spec::{Check, CheckKind, DatabaseEngine, SpecError};
 use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-pub use self::common::idle_keys;
+pub use self::common::ineffective_keys;
 use self::expect::Expect;
 use self::keys::{KeyGroup as _, key_groups};
 use self::tls::TlsForm;
@@ -41,7 +41,7 @@ use crate::duration::Span;
 /// A key, and what is wrong with its value.
 type Problem = (&'static str, String);
 
-const WEB: &[Type] = &[Type::Http, Type::Https];
+const HTTP_TYPES: &[Type] = &[Type::Http, Type::Https];
 
 /// `type`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, strum::IntoStaticStr)]

@@ -134,11 +134,14 @@ fn are_named(values: &[Value]) -> bool {
 }
 
 /// Elements of the list before, and of the list after, that are not told apart yet.
-type Alike<'a> = (Vec<&'a Value>, Vec<&'a Value>);
+type UnmatchedElements<'a> = (Vec<&'a Value>, Vec<&'a Value>);
 
 /// The elements by what they have under a key.
-fn grouped<'a>((old, new): Alike<'a>, key: &str) -> BTreeMap<String, Alike<'a>> {
-    let mut groups: BTreeMap<String, Alike<'a>> = BTreeMap::new();
+fn grouped<'a>(
+    (old, new): UnmatchedElements<'a>,
+    key: &str,
+) -> BTreeMap<String, UnmatchedElements<'a>> {
+    let mut groups: BTreeMap<String, UnmatchedElements<'a>> = BTreeMap::new();
     for one in old {
         groups.entry(shown(one.get(key))).or_default().0.push(one);
     }
@@ -152,7 +155,7 @@ fn grouped<'a>((old, new): Alike<'a>, key: &str) -> BTreeMap<String, Alike<'a>> 
 fn compare_alike(
     field: &str,
     name: &str,
-    (old, new): Alike<'_>,
+    (old, new): UnmatchedElements<'_>,
     keys: &[&str],
     found: &mut Vec<Change>,
 ) {

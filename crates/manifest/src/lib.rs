@@ -71,7 +71,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use serde_saphyr::NonFiniteFloatPolicy;
 
-pub use self::check::idle_keys;
+pub use self::check::ineffective_keys;
 pub use self::error::{ManifestError, TextPosition};
 pub use self::guards::with_empty_keys;
 use self::metadata::Metadata;
@@ -136,7 +136,8 @@ pub fn parse(
     files: &dyn Resolver,
 ) -> Result<Vec<Manifest>, ManifestError> {
     variables::current(|variables| variables.pass_over(text));
-    manifests_in(text, format, files).map_err(|error| variables::explained(error, text))
+    manifests_in(text, format, files)
+        .map_err(|error| variables::explain_variable_error(error, text))
 }
 
 fn manifests_in(

@@ -20,11 +20,13 @@ use holdfast_wire::pb::v1 as pb;
 
 pub use self::journeys::unheard;
 pub use self::label_values::{KnownLabelValues, matchers_of, parse_matchers};
-pub use self::labels::{declared_by, of_label_names, of_resource, unknown_labels};
-pub use self::owners::{lacking, review_due};
+pub use self::labels::{declared_by, label_name_warnings, of_resource, unknown_labels};
+pub use self::owners::{missing_owner_keys, review_due};
 pub use self::records::of_zone;
-pub use self::targets::{MAX_ASKED, is_missing, missing_target, names_of_services, undeclared};
-use crate::check::idle_keys;
+pub use self::targets::{
+    MAX_NAME_LOOKUPS, is_missing, missing_target, names_of_services, undeclared,
+};
+use crate::check::ineffective_keys;
 
 /// Endpoints or records that a warning names.
 pub const MAX_NAMED: usize = 8;
@@ -48,15 +50,15 @@ pub fn of_service(service: &Service, floor: Floor, now: Timestamp) -> Vec<String
     if floor == Floor::Usual
         && let Some(missed) = shortfall(service, FLOOR, GroupTimes::default())
     {
-        doubts.extend(too_slow(&service.id, &missed.to_string()));
+        doubts.extend(missed_rto_warning(&service.id, &missed.to_string()));
     }
-    let idle = service.checks.iter().map(|check| (&check.name, idle_keys(check)));
+    let idle = service.checks.iter().map(|check| (&check.name, ineffective_keys(check)));
     doubts.extend(idle.filter(|(_, keys)| !keys.is_empty()).map(|(check, keys)| {
         let (id, keys) = (&service.id, keys.join(", "));
         format!("service {id}: only ttl applies to heartbeat check {check}; remove {keys}")
     }));
     doubts.extend(checks::of_checks(service));
-    let lacking = lacking(service);
+    let lacking = missing_owner_keys(service);
     if !lacking.is_empty() {
         let (id, keys) = (&service.id, lacking.join(" and "));
         doubts.push(format!(
@@ -120,7 +122,7 @@ fn short_ttls(service: &Service, floor: Floor) -> Vec<String> {
 }
 
 /// That a declaration has less than half of the records before it: whoever meant to change one finds the others gone.
-pub fn emptied(zone: &Zone, before: usize) -> Option<String> {
+pub fn removed_records_warning(zone: &Zone, before: usize) -> Option<String> {
     let (name, now) = (&zone.name, zone.records.len());
     let instead = humanize::count(now, "record");
     (now < before / 2).then(|| {
@@ -146,12 +148,15 @@ pub fn gone(service: impl std::fmt::Display, endpoints: &[String]) -> Option<Str
 }
 
 /// That a service misses its recovery time objective, where there is such arithmetic.
-pub fn too_slow(service: impl std::fmt::Display, arithmetic: &str) -> Option<String> {
+pub fn missed_rto_warning(service: impl std::fmt::Display, arithmetic: &str) -> Option<String> {
     (!arithmetic.is_empty()).then(|| format!("service {service}: objectives.rto: {arithmetic}"))
 }
 
 /// That the cluster stores secrets of checks in plain text.
-pub fn in_clear(service: impl std::fmt::Display, secrets: &[String]) -> Option<String> {
+pub fn plaintext_secrets_warning(
+    service: impl std::fmt::Display,
+    secrets: &[String],
+) -> Option<String> {
     let named = humanize::first(secrets, MAX_NAMED);
     (!secrets.is_empty()).then(|| {
         format!(
@@ -191,8 +196,9 @@ mod tests {
 
     #[test]
     fn secrets_in_plain_text_are_named_with_the_next_step() {
-        assert_eq!(in_clear("shop", &[]), None);
-        let told = in_clear("shop", &["checks[web].send".to_owned()]).expect("there is one");
+        assert_eq!(plaintext_secrets_warning("shop", &[]), None);
+        let told = plaintext_secrets_warning("shop", &["checks[web].send".to_owned()])
+            .expect("there is one");
         let start = "service shop: the cluster stores checks[web].send in plain text; ";
         assert!(told.starts_with(start) && told.contains("holdfast secret new-key"), "{told}");
     }

@@ -1,10 +1,10 @@
 //! Finds the typographic quotes that word processors put around values.
 
 /// Quotes with which a word processor begins a text.
-const OPENING: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{201a}'];
+const OPENING_QUOTES: [char; 5] = ['\u{201c}', '\u{201d}', '\u{201e}', '\u{2018}', '\u{201a}'];
 
 /// What stands before such a quote.
-const BEFORE: [char; 4] = [' ', '\t', '[', '{'];
+const CHARS_BEFORE_QUOTE: [char; 4] = [' ', '\t', '[', '{'];
 
 /// The first value in quotes that a word processor made, with its line and column; comments begin with `comment`.
 pub(crate) fn in_typographic_quotes(text: &str, comment: u8) -> Option<((u64, u64), String)> {
@@ -55,8 +55,8 @@ fn quoted(text: &str) -> Option<(usize, usize)> {
 
 /// Where the first value in typographic quotes begins.
 fn opening(text: &str) -> Option<usize> {
-    let mut quotes = text.match_indices(OPENING).map(|(at, _)| at);
-    quotes.find(|at| text[..*at].ends_with(BEFORE))
+    let mut quotes = text.match_indices(OPENING_QUOTES).map(|(at, _)| at);
+    quotes.find(|at| text[..*at].ends_with(CHARS_BEFORE_QUOTE))
 }
 
 /// Returns `true` if a manifest is refused because a value is in typographic quotes.

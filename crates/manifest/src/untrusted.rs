@@ -78,7 +78,9 @@ pub fn parse_untrusted(
     for (document, number) in documents.into_iter().zip(1..) {
         match document.and_then(|document| document.into_manifests(number, &files)) {
             Ok(parsed) => manifests.extend(parsed),
-            Err(error) => errors.push(truncate_error(variables::explained(error, &text))),
+            Err(error) => {
+                errors.push(truncate_error(variables::explain_variable_error(error, &text)))
+            }
         }
         if files.is_exhausted() {
             return Err(limit_exceeded_errors(MAX_EXPANDED_BYTES, "bytes of attached files"));
@@ -162,7 +164,7 @@ fn read_documents(text: &str, format: Format) -> Vec<Result<Document, ManifestEr
             Ok(documents) => results.extend(documents.into_iter().map(Ok)),
             Err(ManifestError::Empty) => {}
             Err(error) => {
-                let padded = split::at_its_position(text, range);
+                let padded = split::pad_to_source_position(text, range);
                 results.push(Err(truncate_error(
                     documents_in(&padded, format).err().unwrap_or(error),
                 )));

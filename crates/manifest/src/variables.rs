@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::unset::explained;
+pub(super) use self::unset::explain_variable_error;
 
 /// What begins a variable.
 const OPEN: &str = "${";

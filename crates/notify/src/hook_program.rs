@@ -19,7 +19,7 @@ use crate::program::{LAST_WORDS, ProcessGroup, keep_tail};
 /// Exit status by which a command asks for another attempt: `EX_TEMPFAIL` of sysexits.h.
 const TRY_AGAIN: i32 = 75;
 /// Renewals of a claim per lease.
-const RENEWALS: u32 = 5;
+const RENEWALS_PER_LEASE: u32 = 5;
 
 /// Renews a claim that was requested at `sent`. Returns when it lapses, and the attempt must stop.
 ///
@@ -31,7 +31,7 @@ pub async fn hold_claim<F: Future<Output = Option<bool>>>(
 ) {
     let mut until = sent + lease;
     loop {
-        sleep_until(until.min(sent + lease / RENEWALS)).await;
+        sleep_until(until.min(sent + lease / RENEWALS_PER_LEASE)).await;
         sent = Instant::now();
         if sent >= until {
             return;
@@ -98,10 +98,10 @@ pub async fn run(mut command: Command, request: &Value) -> io::Result<CallResult
         status
     };
     let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).trim().to_owned();
-    Ok(judged(status, &[text(printed), text(complained)]))
+    Ok(result_from_exit_status(status, &[text(printed), text(complained)]))
 }
 
-fn judged(exit: ExitStatus, [printed, complained]: &[String; 2]) -> CallResult {
+fn result_from_exit_status(exit: ExitStatus, [printed, complained]: &[String; 2]) -> CallResult {
     let all = format!("{printed}\n{complained}");
     let status = match exit.code() {
         Some(0) => {

@@ -120,7 +120,7 @@ pub fn sentences(summary: &pb::ServiceSummary, now: u64) -> Vec<String> {
 }
 
 /// Returns the last move of a service if an override caused it, and this record is about it.
-pub fn move_of<'a>(
+pub fn move_caused_by_override<'a>(
     line: &'a pb::ServiceLine,
     record: &pb::AuditRecord,
 ) -> Option<&'a pb::MoveSummary> {

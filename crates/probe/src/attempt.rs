@@ -24,7 +24,7 @@ use crate::cpu_starvation::Pace;
 use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
 use crate::metrics::Meters;
-use crate::pacer::{Pacing, during};
+use crate::pacer::{Pacing, run_during_turn};
 use crate::probe_queue::SlotId;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
@@ -113,8 +113,8 @@ impl Attempt {
         let at_host = self.host.turn(self.pacing, self.due).await;
         let at_agent = self.means.agent.turn(self.pacing, self.due).await;
         let round = pin!(self.run_within_limits());
-        let round = pin!(during(at_agent, round));
-        during(at_host, round).await
+        let round = pin!(run_during_turn(at_agent, round));
+        run_during_turn(at_host, round).await
     }
 
     async fn run_within_limits(&self) -> Done {

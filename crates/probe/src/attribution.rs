@@ -20,7 +20,7 @@ use holdfast_types::spec::CheckKind;
 use crate::tls::alerts::rejects_client_certificate;
 
 /// The time by which a probe may exceed its deadline before this machine counts as overloaded.
-const OVERRUN: Duration = Duration::from_millis(250);
+const MAX_DEADLINE_OVERRUN: Duration = Duration::from_millis(250);
 /// The largest difference between the wall clock and the monotonic clock during a probe.
 const CLOCK_STEP: Duration = Duration::from_secs(1);
 
@@ -52,7 +52,7 @@ impl Stop {
     }
 
     /// Attributes this to a server that the check relies on, which makes it an abstention.
-    pub(crate) fn blaming(self, server: &str) -> Self {
+    pub(crate) fn attribute_to_dependency(self, server: &str) -> Self {
         match self.with_detail(|detail| format!("{server}: {detail}")) {
             Self::Fail(failure) => dependency_failed(failure.detail),
             own @ Self::Abstain(_) => own,
@@ -99,7 +99,7 @@ pub(crate) fn limit_exceeded(detail: impl Into<String>) -> Stop {
 ///
 /// A demand for a certificate that the check lacks stays a failure, because it also stops clients
 /// without one. A database makes that demand per account.
-pub(crate) fn excuse_client_certificate(
+pub(crate) fn abstain_on_rejected_certificate(
     stop: Stop,
     kind: &CheckKind,
     has_certificate: bool,
@@ -140,7 +140,7 @@ pub(crate) fn after_connection_test(why: Abstention, test: Finding) -> Finding {
 }
 
 /// The duration of a probe by both clocks, and the time that this machine lost.
-pub(crate) struct Spent {
+pub(crate) struct ProbeTiming {
     pub(crate) latency: Duration,
     /// The time during which this machine did not run the probe.
     pub(crate) lost: Duration,
@@ -149,7 +149,7 @@ pub(crate) struct Spent {
     pub(crate) to: Timestamp,
 }
 
-impl Spent {
+impl ProbeTiming {
     /// The abstention that replaces a failure, if this machine caused it.
     pub(crate) fn fault(&self, failure: &Failure) -> Option<Abstention> {
         let wall = Duration::from_millis(self.to.0.abs_diff(self.from.0));
@@ -161,7 +161,7 @@ impl Spent {
             FailureKind::Slow => self.lost > self.latency / 8,
             _ => false,
         };
-        if late || self.latency > self.limit + self.lost + OVERRUN {
+        if late || self.latency > self.limit + self.lost + MAX_DEADLINE_OVERRUN {
             let lost = self.lost.as_millis();
             let latency = self.latency.as_millis();
             let why = format!(
@@ -200,7 +200,7 @@ mod tests {
             (Slow, 800, 700, (1000, 1800), Some(Late)),
             (Slow, 800, 10, (1000, 1800), None),
         ] {
-            let spent = Spent {
+            let spent = ProbeTiming {
                 latency: ms(latency),
                 lost: ms(lost),
                 limit: ms(1000),

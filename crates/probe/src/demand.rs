@@ -16,7 +16,7 @@ use crate::pacer::Pacing;
 use crate::scheduler::SchedulerConfig;
 
 /// The most probes of one round.
-const ROUND: usize = 4;
+const MAX_PROBES_PER_ROUND: usize = 4;
 
 /// What a set of services asks of a scheduler's limits.
 #[derive(Debug)]
@@ -48,10 +48,10 @@ impl Load {
     }
 
     /// Returns how often the slots turn over before a waiting probe starts; 0 if none waits.
-    fn turnovers(&self, size: usize, taken: usize) -> u32 {
+    fn slot_cycles_before_start(&self, size: usize, taken: usize) -> u32 {
         let size = if self.is_shared { namespace_share(size) } else { size };
         let usable = Lane::Slow.share_of(size).saturating_sub(taken).max(1);
-        if self.slots * ROUND <= usable {
+        if self.slots * MAX_PROBES_PER_ROUND <= usable {
             return 0;
         }
         let queues = self.uses_queue.iter().filter(|used| **used).count();
@@ -101,9 +101,9 @@ impl ProbeDemand {
         let pacing = if is_paced { Pacing::regular(check.interval).period } else { Duration::ZERO };
 
         let kept = self.kept_connections.min(self.descriptors.spares());
-        let of_host = host.turnovers(self.config.per_host, 0);
-        let of_agent = self.targets.turnovers(self.config.max_concurrency, 0);
-        let of_files = self.sockets.turnovers(self.descriptors.sockets(), kept);
+        let of_host = host.slot_cycles_before_start(self.config.per_host, 0);
+        let of_agent = self.targets.slot_cycles_before_start(self.config.max_concurrency, 0);
+        let of_files = self.sockets.slot_cycles_before_start(self.descriptors.sockets(), kept);
         let of_all = of_agent.max(of_files);
         let limit = match of_host.max(of_all) {
             0 => return ProbeDelay { per_round: pacing, limit: None },

@@ -10,7 +10,7 @@ use hyper::header::CONTENT_ENCODING;
 use crate::attribution::{Step, failed, limit_exceeded};
 use crate::exchange::Answer;
 
-const ADVICE: &str = "send the header Accept-Encoding: identity";
+const IDENTITY_ENCODING_ADVICE: &str = "send the header Accept-Encoding: identity";
 
 /// A body without its content encodings.
 pub(crate) struct Decoded<'a> {
@@ -39,13 +39,16 @@ pub(crate) fn decoded(answer: &Answer, limit: usize) -> Step<Decoded<'_>> {
             "deflate" => read(&mut ZlibDecoder::new(bytes), body.is_truncated, limit)
                 .or_else(|_| read(&mut DeflateDecoder::new(bytes), body.is_truncated, limit)),
             "br" | "zstd" | "compress" | "x-compress" | "dcb" | "dcz" | "aes128gcm" | "exi" => {
-                return Err(limit_exceeded(format!("a check cannot decode {name}; {ADVICE}")));
+                return Err(limit_exceeded(format!(
+                    "a check cannot decode {name}; {IDENTITY_ENCODING_ADVICE}"
+                )));
             }
             // Servers also send labels that are no encoding, such as `none` and `UTF-8`.
             _ => continue,
         };
         body = plain.map_err(|error| {
-            let detail = format!("the body is encoded as {name}: {error}; {ADVICE}");
+            let detail =
+                format!("the body is encoded as {name}: {error}; {IDENTITY_ENCODING_ADVICE}");
             failed(Phase::Assert, FailureKind::Content, detail)
         })?;
     }

@@ -12,7 +12,7 @@ use crate::attribution::{Step, limit_exceeded};
 /// Most elements and members of a whole value, at all depths.
 const MAX_NESTED: usize = 50_000;
 /// Most elements or members of an outline.
-const MAX_OUTLINED: usize = 500_000;
+const MAX_OUTLINE_ELEMENTS: usize = 500_000;
 
 /// How much of the value is built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub(crate) fn find(
     pointer: &str,
     detail: Detail,
 ) -> Step<serde_json::Result<Option<Value>>> {
-    let limit = if detail == Detail::Whole { MAX_NESTED } else { MAX_OUTLINED };
+    let limit = if detail == Detail::Whole { MAX_NESTED } else { MAX_OUTLINE_ELEMENTS };
     let room = Cell::new(limit);
     let search = Search { pointer, detail, room: &room };
     let mut parser = serde_json::Deserializer::from_slice(document);

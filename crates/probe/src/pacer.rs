@@ -74,7 +74,10 @@ impl Pacer {
 }
 
 /// Runs `work`, and passes the turn on when the work ends or the turn's time is over.
-pub(crate) async fn during<F: Future + Unpin>(turn: Option<Turn<'_>>, mut work: F) -> F::Output {
+pub(crate) async fn run_during_turn<F: Future + Unpin>(
+    turn: Option<Turn<'_>>,
+    mut work: F,
+) -> F::Output {
     if let Some(Turn { permit, until }) = turn {
         tokio::select! {
             biased;

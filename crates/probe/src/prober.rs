@@ -20,7 +20,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::address_family::FamilyChoice;
 use crate::attribution::{
-    Spent, Step, Stop, after_connection_test, excuse_client_certificate, needs_connection_test,
+    ProbeTiming, Step, Stop, abstain_on_rejected_certificate, after_connection_test,
+    needs_connection_test,
 };
 use crate::baseline::Baselines;
 use crate::connect::no_address;
@@ -280,13 +281,13 @@ impl NetProber {
         };
         let outcome = outcome.unwrap_or_else(|| Err(trace.timeout(spec.timeout)));
         let outcome = outcome.map_err(|stop| {
-            excuse_client_certificate(stop, &spec.check.kind, trace.has_client_certificate)
+            abstain_on_rejected_certificate(stop, &spec.check.kind, trace.has_client_certificate)
         });
         let outcome = trace.conclude(outcome).and_then(|()| match spec.check.latency_factor {
             Some(factor) if depth == Depth::Full => self.baselines.check(trace, spec, factor, wall),
             _ => Ok(()),
         });
-        let spent = Spent {
+        let spent = ProbeTiming {
             latency: started.elapsed(),
             lost: watch.lost(),
             limit: spec.timeout,

@@ -30,11 +30,11 @@ impl<'a> Renewal<'a> {
         }
         let declarations = [old, new]
             .map(|status| status.spec.endpoints().map(|(pool, it)| (&it.name, (&pool.region, it))));
-        let mut names = differing(declarations, |old, new| old == new);
+        let mut names = changed_names(declarations, |old, new| old == new);
         // An endpoint that was removed and added again differs only in its fingerprints.
         let statuses =
             [old, new].map(|status| status.endpoints.iter().map(|it| (&it.endpoint, it)));
-        names.extend(differing(statuses, |old, new| fingerprints(old).eq(fingerprints(new))));
+        names.extend(changed_names(statuses, |old, new| fingerprints(old).eq(fingerprints(new))));
         Self::Only(names)
     }
 
@@ -89,7 +89,7 @@ fn fingerprints(endpoint: &EndpointStatus) -> impl Iterator<Item = (&CheckName, 
 }
 
 /// Returns the names that only one list has, or whose values differ.
-fn differing<'a, T>(
+fn changed_names<'a, T>(
     [old, new]: [impl Iterator<Item = (&'a EndpointName, T)>; 2],
     is_same: impl Fn(T, T) -> bool,
 ) -> BTreeSet<&'a EndpointName> {

@@ -37,7 +37,7 @@ const OUTLIVED: Duration = Duration::from_secs(5);
 /// A probe that takes this long is slow, and so is one that times out.
 const SLOW: Duration = Duration::from_millis(250);
 /// The result of a failing target expires this much later, so that other observers can confirm it.
-const FAILURE_STANDS: Duration = Duration::from_secs(60);
+const FAILURE_EXPIRY_EXTENSION: Duration = Duration::from_secs(60);
 
 /// The declaration of a target: its endpoint and its check.
 #[derive(Debug, Clone)]
@@ -198,7 +198,7 @@ impl Slot {
     pub(crate) fn share_first_probe(&mut self, prober: &dyn Prober, base: GridBase) {
         self.identify(prober);
         if self.identity.is_some() {
-            self.due = self.cadence(base).first_shared(Instant::now());
+            self.due = self.cadence(base).first_due_on_grid(Instant::now());
         }
     }
 
@@ -213,7 +213,8 @@ impl Slot {
 
     /// Returns when its result is too old, if the round that is due has not started by then.
     pub(crate) fn expires(&self) -> Instant {
-        let grace = if self.failed_at().is_some() { FAILURE_STANDS } else { Duration::ZERO };
+        let grace =
+            if self.failed_at().is_some() { FAILURE_EXPIRY_EXTENSION } else { Duration::ZERO };
         self.due + self.interval * Sampler::MAX_ABSTENTIONS.into() + grace
     }
 

@@ -296,7 +296,7 @@ impl From<Stop> for Ended {
 }
 
 /// Says whether certificate authorities can be read. Errors: the field, and what is wrong with it.
-pub(crate) fn possible_roots(pem: &str) -> Result<(), SettingError> {
+pub(crate) fn validate_roots(pem: &str) -> Result<(), SettingError> {
     let read = certificates(pem.as_bytes()).and_then(|given| roots_of(&given));
     read.map(drop).map_err(|why| SettingError::new("tls.ca_pem", why))
 }
@@ -324,7 +324,10 @@ pub(crate) fn identity(
 }
 
 /// Says whether a certificate can have the name that is expected. Errors: the field, and what is wrong with it.
-pub(crate) fn possible_name(host: &Address, options: &TlsOptions) -> Result<(), SettingError> {
+pub(crate) fn validate_server_name(
+    host: &Address,
+    options: &TlsOptions,
+) -> Result<(), SettingError> {
     Peer { host, asked: &[], options }.names().map(drop)
 }
 

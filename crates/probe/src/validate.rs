@@ -35,9 +35,9 @@ pub fn possible<'a>(
     endpoints.into_iter().try_for_each(|endpoint| with(&check.kind, endpoint)).map_err(error)
 }
 
-type Judged = Result<(), SettingError>;
+type ValidationResult = Result<(), SettingError>;
 
-fn problem(field: &str, text: impl Into<String>) -> Judged {
+fn problem(field: &str, text: impl Into<String>) -> ValidationResult {
     Err(SettingError::new(field, text))
 }
 
@@ -53,7 +53,7 @@ fn anybody() -> Endpoint {
 }
 
 /// Checks the settings that do not depend on an endpoint.
-fn by_itself(kind: &CheckKind) -> Judged {
+fn by_itself(kind: &CheckKind) -> ValidationResult {
     match kind {
         CheckKind::Http(check) => {
             request_of(check)?;
@@ -63,13 +63,13 @@ fn by_itself(kind: &CheckKind) -> Judged {
             dialogue::validate(&check.dialogue)?;
         }
         CheckKind::Promql(check) => {
-            crate::kind::promql::possible(check)?;
+            crate::kind::promql::validate_settings(check)?;
         }
         CheckKind::Domain(check) => {
-            crate::kind::domain::possible(check)?;
+            crate::kind::domain::validate_settings(check)?;
         }
         CheckKind::Dns(check) => {
-            dns::possible(check)?;
+            dns::validate_settings(check)?;
             answers_of(check)?;
         }
         _ => {}
@@ -78,10 +78,10 @@ fn by_itself(kind: &CheckKind) -> Judged {
 }
 
 /// Checks whether the name of an endpoint is valid in a request and in a certificate.
-fn with(kind: &CheckKind, endpoint: &Endpoint) -> Judged {
+fn with(kind: &CheckKind, endpoint: &Endpoint) -> ValidationResult {
     match kind {
         CheckKind::Http(check) => {
-            http::possible(endpoint, check)?;
+            http::validate_settings(endpoint, check)?;
         }
         CheckKind::Transaction(check) => steps::possible_with(check, endpoint)?,
         // Their TLS options are for another server.
@@ -92,21 +92,21 @@ fn with(kind: &CheckKind, endpoint: &Endpoint) -> Judged {
         _ => {}
     }
     let Some(options) = kind.tls() else { return Ok(()) };
-    tls::possible_name(&endpoint.address, options)
+    tls::validate_server_name(&endpoint.address, options)
 }
 
-fn request_of(check: &HttpCheck) -> Judged {
+fn request_of(check: &HttpCheck) -> ValidationResult {
     in_request(check)?;
-    http::possible(&anybody(), check)?;
+    http::validate_settings(&anybody(), check)?;
     route_of(check)?;
     expected_of(check)?;
     assertions::validate(&check.assertions).and(dialogue::validate(&check.dialogue))
 }
 
 /// Checks the keys that say how a request is authenticated and sent.
-fn route_of(check: &HttpCheck) -> Judged {
+fn route_of(check: &HttpCheck) -> ValidationResult {
     if let Some(oauth2) = &check.oauth2 {
-        if let Err(why) = http::possible_url(&oauth2.token_url, &[]) {
+        if let Err(why) = http::validate_url(&oauth2.token_url, &[]) {
             return problem("oauth2.token_url", why.text);
         }
         if check.headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization")) {
@@ -136,7 +136,7 @@ fn route_of(check: &HttpCheck) -> Judged {
     }
 }
 
-fn in_request(check: &HttpCheck) -> Judged {
+fn in_request(check: &HttpCheck) -> ValidationResult {
     if let Some(wrong) = check.path.chars().find(|c| c.is_whitespace()) {
         let right = if wrong == ' ' { "%20" } else { "it percent-encoded, such as %09" };
         let text = format!(
@@ -163,7 +163,7 @@ fn in_request(check: &HttpCheck) -> Judged {
     }
 }
 
-fn expected_of(check: &HttpCheck) -> Judged {
+fn expected_of(check: &HttpCheck) -> ValidationResult {
     if check.max_latency == Some(Duration::ZERO) {
         return problem("max_latency", "no response can meet this limit; raise it, or omit it");
     }
@@ -179,7 +179,7 @@ fn expected_of(check: &HttpCheck) -> Judged {
 }
 
 /// Refuses a field that reads the body, if no expected response has one.
-fn has_body(check: &HttpCheck, field: &str) -> Judged {
+fn has_body(check: &HttpCheck, field: &str) -> ValidationResult {
     let bodyless = |code: u16| matches!(code, 100..=199 | 204 | 304);
     let always = !check.expect_status.is_empty()
         && check.expect_status.iter().all(|range| (range.from..=range.to).all(bodyless));
@@ -191,9 +191,9 @@ fn has_body(check: &HttpCheck, field: &str) -> Judged {
     Ok(())
 }
 
-fn authorities(options: &TlsOptions) -> Judged {
+fn authorities(options: &TlsOptions) -> ValidationResult {
     let pem = options.ca_pem.as_ref().filter(|_| options.verify);
-    let read = pem.map_or(Ok(()), |pem| tls::possible_roots(pem));
+    let read = pem.map_or(Ok(()), |pem| tls::validate_roots(pem));
     let in_clear = |pem: &&String| !pem.starts_with(Sealed::TEXT);
     let client = options.client_pem.as_ref().filter(in_clear);
     let client = client.map_or(Ok(()), |pem| tls::identity(pem).map(drop));
@@ -201,7 +201,7 @@ fn authorities(options: &TlsOptions) -> Judged {
 }
 
 /// Refuses an expected address of the wrong family, for the types A and AAAA.
-fn answers_of(check: &DnsCheck) -> Judged {
+fn answers_of(check: &DnsCheck) -> ValidationResult {
     let kind = check.record_type.to_ascii_uppercase();
     let other = |data: &&String| match (kind.as_str(), data.parse::<IpAddr>()) {
         ("A", Ok(ip)) => ip.is_ipv6(),

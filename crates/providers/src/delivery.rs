@@ -14,7 +14,7 @@ use crate::desired::{Desired, Position};
 /// The tier of a service that declares none.
 const DEFAULT_TIER: u8 = 1;
 /// A new leader first reads the names that were decided within this time of the latest decision.
-const RECENT: Duration = Duration::from_secs(30);
+const RECENT_DECISION_WINDOW: Duration = Duration::from_secs(30);
 
 type Services = SharedMap<ServiceId, Arc<ServiceStatus>>;
 
@@ -64,7 +64,9 @@ impl Decisions {
     pub(crate) fn latest_undelivered(&self) -> impl Iterator<Item = &DnsName> {
         let undelivered = || self.names.iter().filter(|(_, it)| !it.was_delivered);
         let latest = undelivered().map(|(_, it)| it.selected_at).max().unwrap_or_default();
-        undelivered().filter(move |(_, it)| it.selected_at + RECENT >= latest).map(|(name, _)| name)
+        undelivered()
+            .filter(move |(_, it)| it.selected_at + RECENT_DECISION_WINDOW >= latest)
+            .map(|(name, _)| name)
     }
 }
 

@@ -34,7 +34,7 @@ type Shares = BTreeMap<String, u32>;
 
 /// What a [`Layout`] needs to write a target in another form than its plain sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct Forms {
+pub(crate) struct LayoutInputs {
     /// The addresses that replace a CNAME where there can be none.
     flattened: Sets,
     /// The shares for each type, including those of `flattened`.
@@ -56,7 +56,7 @@ pub(crate) enum Target {
     /// These plain sets, at least one. The note says how they differ from Holdfast's own answers.
     ///
     /// A `hold` limits which addresses or host name they replace.
-    Records { sets: Sets, note: String, hold: Option<Hold>, forms: Forms },
+    Records { sets: Sets, note: String, hold: Option<Hold>, forms: LayoutInputs },
     /// Whatever is there now, for this reason.
     Held(&'static str),
     /// Nothing can be written until a resource is changed, for this reason.
@@ -148,7 +148,7 @@ impl Target {
         if answers.refused {
             return Self::Held("the service fails closed, which a DNS provider does not support");
         }
-        let mut forms = Forms::new(service, answers);
+        let mut forms = LayoutInputs::new(service, answers);
         let mut sets = Sets::new();
         let mut note = "";
         for set in answers.sets.all().iter().chain(&answers.flattened) {
@@ -191,7 +191,7 @@ impl Target {
     }
 }
 
-impl Forms {
+impl LayoutInputs {
     fn new(service: &Service, answers: &NameAnswers) -> Self {
         let serving = answers.serving.as_ref().map(LazyServing::get).unwrap_or_default();
         let endpoints = serving.endpoints().map(|(_, it)| (it.address.clone(), it.ips().to_vec()));

@@ -49,17 +49,17 @@ pub async fn reconcile(
     status: &watch::Sender<Status>,
 ) -> Result<Infallible, String> {
     let mut schedule = Schedule::new(spec, Owner::new(spec, cluster)?, provider.limits());
-    let mut background = Background::Idle;
+    let mut background = BackgroundRequest::Idle;
     loop {
         let newest = desired.borrow_and_update().clone();
         let step = beside_other_tasks(|| {
             schedule.follow(newest);
             match background.take_result() {
-                Some(Finished::Page(result)) => schedule.listed(result),
-                Some(Finished::Check(result)) => schedule.checked(result),
+                Some(FinishedRequest::Page(result)) => schedule.listed(result),
+                Some(FinishedRequest::Check(result)) => schedule.checked(result),
                 None => {}
             }
-            let step = schedule.next(Instant::now(), matches!(background, Background::Idle));
+            let step = schedule.next(Instant::now(), matches!(background, BackgroundRequest::Idle));
             status.send_replace(schedule.status());
             step
         });
@@ -71,20 +71,22 @@ pub async fn reconcile(
             },
             Step::Lookup(names) => {
                 let result = background.beside(provider.lookup(&names)).await;
-                beside_other_tasks(|| schedule.looked_up(&names, result));
+                beside_other_tasks(|| schedule.record_lookup_result(&names, result));
             }
             Step::Write(mut batch) => {
                 let result = background.beside(provider.write(&mut batch.changes)).await;
                 schedule.written(batch, result);
             }
             Step::List(cursor) => {
-                background = Background::Running(Box::pin(async move {
-                    Finished::Page(within(PAGE_LIMIT, provider.list(cursor)).await)
+                background = BackgroundRequest::Running(Box::pin(async move {
+                    FinishedRequest::Page(within(PAGE_LIMIT, provider.list(cursor)).await)
                 }));
             }
             Step::Check(sets) => {
-                background = Background::Running(Box::pin(async move {
-                    Finished::Check(within(REQUEST_LIMIT, provider.check_permissions(&sets)).await)
+                background = BackgroundRequest::Running(Box::pin(async move {
+                    FinishedRequest::Check(
+                        within(REQUEST_LIMIT, provider.check_permissions(&sets)).await,
+                    )
                 }));
             }
         }
@@ -92,18 +94,18 @@ pub async fn reconcile(
 }
 
 /// The request for which no write waits.
-enum Background<'a> {
+enum BackgroundRequest<'a> {
     Idle,
-    Running(BoxFuture<'a, Finished>),
-    Finished(Finished),
+    Running(BoxFuture<'a, FinishedRequest>),
+    Finished(FinishedRequest),
 }
 
-enum Finished {
+enum FinishedRequest {
     Page(Result<Page, Failure>),
     Check(Result<(), Failure>),
 }
 
-impl Background<'_> {
+impl BackgroundRequest<'_> {
     /// Waits for the request in progress, or forever if there is none. Cancel safe.
     async fn finish(&mut self) {
         let Self::Running(request) = self else { return pending().await };
@@ -120,7 +122,7 @@ impl Background<'_> {
         }
     }
 
-    fn take_result(&mut self) -> Option<Finished> {
+    fn take_result(&mut self) -> Option<FinishedRequest> {
         match std::mem::replace(self, Self::Idle) {
             Self::Finished(result) => Some(result),
             unfinished => {

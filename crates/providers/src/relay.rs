@@ -27,11 +27,11 @@ use crate::records::{Change, Kind, Record};
 use crate::status::Status;
 
 /// Time without a response after which the route is tested.
-const SLOW: Duration = Duration::from_secs(1);
+const SLOW_RESPONSE_THRESHOLD: Duration = Duration::from_secs(1);
 /// Number of consecutive failures after which the route is tested, or left if they are refusals.
 const MAX_FAILURES: u32 = 3;
 /// Time limit of the request that tests a route.
-const TEST_LIMIT: Duration = Duration::from_secs(3);
+const ROUTE_TEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Least time between two searches for a route.
 const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 
@@ -195,7 +195,7 @@ impl<'a> Router<'a> {
                 Ok(_) => true,
             }
         };
-        timeout(TEST_LIMIT, read).await.unwrap_or(false)
+        timeout(ROUTE_TEST_TIMEOUT, read).await.unwrap_or(false)
     }
 
     async fn send_via(
@@ -217,7 +217,7 @@ impl<'a> Router<'a> {
         let mut routes = self.route.subscribe();
         let route = *routes.borrow_and_update();
         let watchdog = async {
-            sleep(SLOW).await;
+            sleep(SLOW_RESPONSE_THRESHOLD).await;
             self.needs_test.notify_one();
             pending().await
         };

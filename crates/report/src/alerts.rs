@@ -34,7 +34,7 @@ const LAYOUT: Layout = Layout {
     ],
 };
 
-const FOURTH_LAYOUT: Layout = Layout { columns: LAYOUT.columns.split_at(6).0, ..LAYOUT };
+const FORMULAS_V4_LAYOUT: Layout = Layout { columns: LAYOUT.columns.split_at(6).0, ..LAYOUT };
 
 /// What became of the alerts of a rule.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -168,6 +168,6 @@ pub(crate) fn sheet<'a>(
         ]
     });
     let layout: &'static Layout =
-        if formulas >= Formulas::Fifth { &LAYOUT } else { &FOURTH_LAYOUT };
+        if formulas >= Formulas::Fifth { &LAYOUT } else { &FORMULAS_V4_LAYOUT };
     Sheet::new(layout, rows.map(|row| row[..layout.columns.len()].to_vec()))
 }

@@ -30,7 +30,7 @@ const LAYOUT: Layout = Layout {
     ],
 };
 
-const FOURTH_LAYOUT: Layout = Layout { columns: LAYOUT.columns.split_at(7).0, ..LAYOUT };
+const FORMULAS_V4_LAYOUT: Layout = Layout { columns: LAYOUT.columns.split_at(7).0, ..LAYOUT };
 
 /// A rollback succeeds if no failure of its change lasts longer than this after it.
 const ROLLBACK_GRACE: Duration = Duration::from_secs(15 * 60);
@@ -133,6 +133,6 @@ pub(crate) fn sheet<'a>(
     let rows = tallies.iter().map(|(subject, tally)| tally.row(subject));
     let rows = first.into_iter().chain(teams).chain(rows);
     let layout: &'static Layout =
-        if of.periods.formulas >= Formulas::Fifth { &LAYOUT } else { &FOURTH_LAYOUT };
+        if of.periods.formulas >= Formulas::Fifth { &LAYOUT } else { &FORMULAS_V4_LAYOUT };
     Sheet::new(layout, rows.map(|row| row[..layout.columns.len()].to_vec()))
 }

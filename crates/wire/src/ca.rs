@@ -211,11 +211,11 @@ impl Authority {
     /// Makes a key and signs a certificate for it, which ends with the authority's at the latest. Errors: a name or the
     /// validity is not possible, or the authority has ended.
     pub fn issue(&self, subject: &Subject, now: Timestamp, days: u32) -> Result<Issued, CaError> {
-        self.issue_on(subject, now, Terms::days(days)?)
+        self.issue_with_terms(subject, now, Terms::days(days)?)
     }
 
     /// As [`Authority::issue`], on these terms.
-    pub fn issue_on(
+    pub fn issue_with_terms(
         &self,
         subject: &Subject,
         now: Timestamp,
@@ -234,11 +234,11 @@ impl Authority {
         now: Timestamp,
         days: u32,
     ) -> Result<String, CaError> {
-        self.certify_on(subject, public_key, now, Terms::days(days)?)
+        self.certify_with_terms(subject, public_key, now, Terms::days(days)?)
     }
 
     /// As [`Authority::certify`], on these terms.
-    pub fn certify_on(
+    pub fn certify_with_terms(
         &self,
         subject: &Subject,
         public_key: &[u8],

@@ -12,12 +12,12 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Time from a client's first attempt during which it is refused.
-const REFUSED_FOR: Duration = Duration::from_secs(2);
+const REFUSAL_PERIOD: Duration = Duration::from_secs(2);
 /// Time after which an attempt counts as a first one again. It is shorter than a stay at another
 /// stale agent, so a client does not alternate between two of them.
-const ROUND: Duration = Duration::from_secs(12);
+const ATTEMPT_RESET_AFTER: Duration = Duration::from_secs(12);
 /// Time for which a redirect is remembered.
-const REMEMBERED_FOR: Duration = Duration::from_secs(60);
+const REDIRECT_RETENTION: Duration = Duration::from_secs(60);
 
 /// The addresses of recently redirected clients.
 #[derive(Debug, Default)]
@@ -33,7 +33,7 @@ impl Redirects {
     pub(crate) fn record(&self, peer: IpAddr) {
         let now = Instant::now();
         let mut all = self.0.lock();
-        all.retain(|_, redirect| now - redirect.at < REMEMBERED_FOR);
+        all.retain(|_, redirect| now - redirect.at < REDIRECT_RETENTION);
         // A round continues, or many clients behind one address would keep each other out.
         all.entry(peer).or_insert(Redirect { at: now, first_attempt: None }).at = now;
     }
@@ -41,10 +41,10 @@ impl Redirects {
     /// Notes an attempt to connect, and returns `true` if it is to be refused.
     pub(crate) fn refuses(&self, peer: IpAddr) -> bool {
         let mut all = self.0.lock();
-        let recent = all.get_mut(&peer).filter(|it| it.at.elapsed() < REMEMBERED_FOR);
+        let recent = all.get_mut(&peer).filter(|it| it.at.elapsed() < REDIRECT_RETENTION);
         let Some(redirect) = recent else { return false };
-        redirect.first_attempt.take_if(|at| at.elapsed() >= ROUND);
-        redirect.first_attempt.get_or_insert_with(Instant::now).elapsed() < REFUSED_FOR
+        redirect.first_attempt.take_if(|at| at.elapsed() >= ATTEMPT_RESET_AFTER);
+        redirect.first_attempt.get_or_insert_with(Instant::now).elapsed() < REFUSAL_PERIOD
     }
 }
 
@@ -73,10 +73,10 @@ mod tests {
         }
         assert_eq!(pick_first(&agents), None);
         assert!(!agents[0].refuses([192, 0, 2, 2].into()));
-        advance(REFUSED_FOR).await;
+        advance(REFUSAL_PERIOD).await;
         agents[0].record(PEER);
         assert_eq!(pick_first(&agents), Some(0));
-        advance(REMEMBERED_FOR).await;
+        advance(REDIRECT_RETENTION).await;
         assert_eq!(pick_first(&agents), Some(0));
     }
 }

@@ -21,7 +21,7 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// Interval at which a chain in use is verified again. It limits the writes to a full inventory.
 const VERIFY_EVERY: Duration = Duration::from_secs(3600);
 /// Most chains that one check verifies, which bounds its time on a worker thread.
-const BATCH: usize = 32;
+const MAX_CHAINS_PER_CHECK: usize = 32;
 
 /// Starts the reporting task.
 pub(super) fn begin(tasks: &Tasks, group: &Group, tls: ServerTls) {
@@ -79,7 +79,7 @@ impl Reporter {
         self.verified.retain(|serial, _| serials.contains(serial));
         let newest = known.newest_certificates();
         let mut entries = Vec::new();
-        let mut budget = BATCH;
+        let mut budget = MAX_CHAINS_PER_CHECK;
         for sighting in sightings {
             let serial = &sighting.certificate().serial;
             let stored = known.certificates.get(serial);

@@ -16,7 +16,7 @@ use crate::config::AgentConfig;
 use crate::context::AgentContext;
 
 /// Why users of the provider are refused in a cluster that is being upgraded.
-const TOO_EARLY: &str =
+const UPGRADE_PENDING_MESSAGE: &str =
     "this identity provider cannot be used until the cluster upgrade is finished";
 
 /// The configured issuers.
@@ -61,7 +61,7 @@ impl SingleSignOn {
     pub(crate) fn actor(&self, user: &Actor) -> Result<Actor, &'static str> {
         let view = self.group.view().borrow().clone();
         if !view.rights.is_single_sign_on(user) {
-            return Err(TOO_EARLY);
+            return Err(UPGRADE_PENDING_MESSAGE);
         }
         Ok(view.rights.with_bound_groups(user))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_api::node::EMPTY_AGENT_ADVICE;
 use holdfast_consensus::{Bootstrap, Group, Member};
-use holdfast_host::bootstrap::PERMIT;
+use holdfast_host::bootstrap::PERMIT_FILE;
 use tokio::time::sleep;
 
 use crate::config::AgentConfig;
@@ -30,7 +30,7 @@ struct Founder {
 /// Starts the task `form` on the first voter of `cluster.members`.
 pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
     let needs_permit = bootstrap(config) == Bootstrap::OnRequest;
-    let permit = needs_permit.then(|| config.node.data_dir.join(PERMIT));
+    let permit = needs_permit.then(|| config.node.data_dir.join(PERMIT_FILE));
     if agent.group.awaits_data() && permit.as_ref().is_none_or(|file| !file.exists()) {
         tracing::warn!("this agent has no cluster data and waits: {EMPTY_AGENT_ADVICE}");
     }

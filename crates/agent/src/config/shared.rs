@@ -29,7 +29,7 @@ const SHARED: [&str; 16] = [
 /// Keys of shared sections that name a program or an address of this host.
 const LOCAL: [&str; 2] = ["probe.commands", "probe.icmp_source"];
 /// Keys that a join writes itself, or that the new agent does not need.
-const OWN: [&str; 14] = [
+const UNSHARED_KEYS: [&str; 14] = [
     "node.name",
     "node.id",
     "node.region",
@@ -72,7 +72,7 @@ impl SharedConfig {
                 let path = format!("{section}.{key}");
                 let stays = SHARED.contains(&section.as_str()) || SHARED.contains(&path.as_str());
                 let stays = stays && !LOCAL.contains(&path.as_str());
-                if !stays && !OWN.contains(&path.as_str()) {
+                if !stays && !UNSHARED_KEYS.contains(&path.as_str()) {
                     shared.left_out.push(path);
                 }
                 stays

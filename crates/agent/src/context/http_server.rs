@@ -14,11 +14,12 @@ use tokio_util::sync::CancellationToken;
 pub(crate) const CONNECTIONS: ConnectionLimits =
     ConnectionLimits { total: 256, local: 32, per_address: 64 };
 /// How long a connection may say nothing: between two requests, within one, and while it is answered.
-pub(crate) const SILENCE: Duration = Duration::from_secs(30);
+pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves routes until cancelled, within the limits for unauthenticated clients.
 pub(crate) async fn serve_routes(listener: TcpListener, routes: Router, cancel: CancellationToken) {
-    let limited = HttpListener(LimitedListener::new(listener, Port::Http, CONNECTIONS, SILENCE));
+    let limited =
+        HttpListener(LimitedListener::new(listener, Port::Http, CONNECTIONS, IDLE_TIMEOUT));
     let served = axum::serve(limited, routes);
     if let Err(error) = served.with_graceful_shutdown(cancel.cancelled_owned()).await {
         tracing::error!(%error, "the HTTP listener failed");

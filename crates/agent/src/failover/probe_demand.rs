@@ -12,7 +12,7 @@ use tokio::time::Instant;
 /// Counting reads every service, and `apply` asks once for each, so a count is reused this long.
 const MAX_AGE: Duration = Duration::from_secs(1);
 /// A count is repeated sooner once the services have grown by one part in this many.
-const GROWTH: usize = 8;
+const RECOUNT_GROWTH_DIVISOR: usize = 8;
 
 /// The latest count.
 #[derive(Debug, Default)]
@@ -36,7 +36,8 @@ impl DemandCache {
         let services = view.services.len();
         let mut latest = self.0.lock();
         latest.take_if(|count| {
-            count.at.elapsed() >= MAX_AGE || services > count.services + count.services / GROWTH
+            count.at.elapsed() >= MAX_AGE
+                || services > count.services + count.services / RECOUNT_GROWTH_DIVISOR
         });
         let count = latest.get_or_insert_with(|| {
             let demand = ProbeDemand::of(config, view.services.values().map(|it| &*it.spec));

@@ -82,7 +82,7 @@ mod tests {
     use tokio_util::sync::DropGuard;
 
     use super::*;
-    use crate::context::http_server::{CONNECTIONS, SILENCE};
+    use crate::context::http_server::{CONNECTIONS, IDLE_TIMEOUT};
 
     /// Serves one part, until the guard is dropped.
     async fn served(quorum: bool) -> (SocketAddr, DropGuard) {
@@ -126,7 +126,7 @@ mod tests {
         let (address, _guard) = served(true).await;
         let whole = "GET /healthz HTTP/1.1\r\nHost: agent\r\n\r\n";
         for (request, answers, limit) in
-            [("", 0, FIRST_WORD), (&whole[..20], 0, SILENCE), (whole, 1, SILENCE)]
+            [("", 0, FIRST_WORD), (&whole[..20], 0, IDLE_TIMEOUT), (whole, 1, IDLE_TIMEOUT)]
         {
             let (answer, kept) = ask(address, request).await;
             assert_eq!(answer.matches("alive").count(), answers, "{request:?}: {answer}");

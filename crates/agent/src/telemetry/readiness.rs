@@ -8,7 +8,7 @@ use super::runs::{Gauge, Gauges, page_with};
 
 const STATE: Gauge =
     ("holdfast_plan_readiness", "1 for the result of a plan's last readiness check");
-const CHECKED: Gauge =
+const LAST_CHECK_GAUGE: Gauge =
     ("holdfast_plan_checked_timestamp_seconds", "Time of a plan's last readiness check");
 const PREDICTED: Gauge =
     ("holdfast_plan_predicted_seconds", "Recovery time predicted by a plan's last readiness check");
@@ -23,7 +23,7 @@ pub(super) fn page_of(view: &View) -> String {
     for (name, check) in view.readiness.plans.iter() {
         let plan = format!("plan=\"{name}\"");
         add(STATE, format!("{plan},state=\"{}\"", check.label()), 1.0);
-        add(CHECKED, plan.clone(), Duration::from_millis(check.at.0).as_secs_f64());
+        add(LAST_CHECK_GAUGE, plan.clone(), Duration::from_millis(check.at.0).as_secs_f64());
         if let Some(predicted) = check.predicted {
             add(PREDICTED, plan, predicted.as_secs_f64());
         }

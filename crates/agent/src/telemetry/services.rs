@@ -21,7 +21,7 @@ use crate::config::SeriesLimits;
 type Fill = fn(&mut Series<'_>, &ServiceStatus, &View);
 
 /// Name, help text and series of each gauge.
-const OF_SERVICES: [(&str, &str, Fill); 8] = [
+const SERVICE_GAUGES: [(&str, &str, Fill); 8] = [
     ("holdfast_service_info", "Always 1; labels give the team that owns a service", info),
     ("holdfast_service_state", "State of a service's DNS answer: 1 for the current state", state),
     ("holdfast_service_endpoints", "Endpoints of a service, by health status", verdicts),
@@ -79,7 +79,7 @@ pub(super) fn page_of(view: &View, limits: &SeriesLimits) -> String {
     let shown: Vec<_> = allowed.by_ref().take(limits.max_services).collect();
     let mut page = String::new();
     for (name, help, fill) in
-        OF_SERVICES.into_iter().chain(ENDPOINT_GAUGES.into_iter().filter(|_| limits.endpoints))
+        SERVICE_GAUGES.into_iter().chain(ENDPOINT_GAUGES.into_iter().filter(|_| limits.endpoints))
     {
         page += &head(name, help);
         let most = limits.max_series;

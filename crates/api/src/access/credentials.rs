@@ -174,7 +174,7 @@ fn revocation(
                 .ok_or_else(|| Refusal::field("serial", "write 1 to 64 hexadecimal digits"))?;
         }
         let mut stored = revocation.clone();
-        view.credentials.extend_to_copies(&mut stored, view.answers.at);
+        view.credentials.extend_to_renewed_certificates(&mut stored, view.answers.at);
         let list: RevocationList = stored.rules().collect();
         // The cluster may move the time of a revocation by name.
         let is_hit =

@@ -66,7 +66,7 @@ pub(super) async fn renew(
     let material = context.tls.as_ref().and_then(ServerTls::material);
     let bundle = material.as_ref().map(|material| material.authorities()).unwrap_or_default();
     let terms = client_terms(&shown, &authority, bundle, now)?;
-    authority.certify_on(&subject, &shown.public_key, now, terms).map_err(renewal_refusal)
+    authority.certify_with_terms(&subject, &shown.public_key, now, terms).map_err(renewal_refusal)
 }
 
 /// Returns a response with this agent's CAs, by which clients follow a rotation.

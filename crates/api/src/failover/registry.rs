@@ -36,7 +36,7 @@ use crate::server::refusal::Refusal;
 use crate::server::services::{entry, in_namespace, named, page_size, service_id};
 
 /// Services whose patterns are compiled at once, for all clients and for one.
-pub(crate) const COMPILATIONS: (usize, usize) = (2, 1);
+pub(crate) const COMPILATION_LIMITS: (usize, usize) = (2, 1);
 
 /// Returns the endpoints that a declaration removes, given the view from before it is stored.
 fn removed_endpoints(service: &Service, view: &View) -> Vec<String> {

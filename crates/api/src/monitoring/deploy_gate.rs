@@ -11,7 +11,7 @@ use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::incident::{ChangeDetails, ChangeReport};
 use holdfast_ops::resource::Risk;
 use holdfast_ops::slo::{GateRequest, GateVerdict, gate};
-use holdfast_state::access::persons::OWN_WAIVER;
+use holdfast_state::access::persons::OWN_WAIVER_EXPLANATION;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::id::ChangeId;
 use holdfast_types::{ServiceId, Timestamp};
@@ -85,7 +85,7 @@ impl GateQuestion {
         if decision.verdict == GateVerdict::Block
             && gate(view.objectives_of(&self.service), &request, now).verdict != GateVerdict::Block
         {
-            decision.reason = format!("{}; {OWN_WAIVER}", decision.reason);
+            decision.reason = format!("{}; {OWN_WAIVER_EXPLANATION}", decision.reason);
         }
         if view.monitoring_stopped.is_some() && !decision.findings.is_empty() {
             let frozen = |verdict: &mut GateVerdict, reason: &mut String| {

@@ -33,7 +33,7 @@ const MAX_SESSIONS: usize = 32;
 /// How long an unused copy is kept.
 pub(crate) const IDLE_TIME: Duration = Duration::from_secs(120);
 /// The number of closed sessions that are remembered, so that none continues on a fresh copy.
-const MAX_CLOSED: usize = 1024;
+const MAX_CLOSED_SESSIONS: usize = 1024;
 
 /// Marks a request that is handled on a thread of its own, which it may block.
 #[derive(Debug, Clone, Copy)]
@@ -139,7 +139,7 @@ impl Sessions {
     fn close(&mut self, place: usize) -> Option<Session> {
         let session = self.open.remove(place)?;
         self.closed.push_front(session.id);
-        self.closed.truncate(MAX_CLOSED);
+        self.closed.truncate(MAX_CLOSED_SESSIONS);
         Some(session)
     }
 
@@ -189,7 +189,7 @@ fn stored_revision(view: &View, command: &Command) -> Option<u64> {
 }
 
 /// Returns `None` for a command that needs a session.
-fn check_alone(
+fn check_without_session(
     group: &dyn Consensus,
     actor: &Actor,
     command: &Command,
@@ -226,7 +226,7 @@ impl Context {
     }
 
     /// Checks a permission. In an open session, the earlier changes of that session count.
-    pub(super) async fn may_in_session(
+    pub(super) async fn authorize_in_session(
         &self,
         session: Option<SessionRef>,
         actor: &Actor,
@@ -281,7 +281,7 @@ impl Context {
         let command = with_note(command, &call.note, in_force);
         self.await_freezes(&command, call.within).await?;
         let result = match call.session {
-            None => check_alone(&*self.deps.agreement, actor, &command),
+            None => check_without_session(&*self.deps.agreement, actor, &command),
             Some(session) => {
                 self.check_version(&command, in_force)?;
                 let at = self.deps.agreement.time();

@@ -20,8 +20,10 @@ pub(crate) fn admit_service(context: &Context, service: Service) -> Result<Servi
     if view.settings.strict_admission && stored.is_none_or(|stored| *stored.declared() != service) {
         let floor = Floor::Set(view.settings.ttl_floor);
         let mut warnings = lints::of_service(&service, floor, context.deps.agreement.time());
-        warnings
-            .extend(lints::too_slow(&service.id, &recovery_time::arithmetic(context, &service)));
+        warnings.extend(lints::missed_rto_warning(
+            &service.id,
+            &recovery_time::arithmetic(context, &service),
+        ));
         refuse(&warnings)?;
     }
     Ok(service)

@@ -40,7 +40,7 @@ use crate::server::local::LocalApi;
 use crate::server::refusal::Refusal;
 
 /// Batches that run at once, of all clients and of one.
-pub(crate) const BATCHES: (usize, usize) = (4, 2);
+pub(crate) const CONCURRENT_BATCH_LIMITS: (usize, usize) = (4, 2);
 /// The longest that a batch may run.
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 /// The stack of a batch's thread, which equals that of the CLI's main thread.
@@ -48,7 +48,7 @@ const STACK_BYTES: usize = 8 << 20;
 /// The most that `reason` and `owner` may add to the metadata. The group applies their exact limits.
 const MAX_NOTE_BYTES: usize = 8192;
 /// Documents that are compared at once.
-const COMPARISONS: usize = 16;
+const MAX_CONCURRENT_COMPARISONS: usize = 16;
 
 /// A batch whose thread has started. Dropping `response` stops it.
 struct RunningBatch {
@@ -93,7 +93,8 @@ async fn start(
         upload.admit(context, &call.caller.actor).await?;
     }
     let turn = timeout(call.within / 2, context.batches.take(&call.caller.client)).await;
-    let turn = turn.map_err(|_| busy("this agent is busy applying other manifests".to_owned()))?;
+    let turn =
+        turn.map_err(|_| busy_refusal("this agent is busy applying other manifests".to_owned()))?;
     let client = client_of(context, &call, &received)?;
     let id = client.request_id();
     let registry = DirectRegistry::new(context, &call, &received);
@@ -115,7 +116,7 @@ async fn start(
     let thread = std::thread::Builder::new().name("apply".to_owned()).stack_size(STACK_BYTES);
     thread
         .spawn(work)
-        .map_err(|error| busy(format!("this agent cannot start a thread: {error}")))?;
+        .map_err(|error| busy_refusal(format!("this agent cannot start a thread: {error}")))?;
     let request_id = id.clone();
     let response = Box::pin(async move {
         let _stop_with_caller = stop_with_caller;
@@ -137,7 +138,7 @@ fn batch_interrupted_error() -> Refusal {
     )
 }
 
-fn busy(message: String) -> Refusal {
+fn busy_refusal(message: String) -> Refusal {
     Refusal::new(
         Code::ResourceExhausted,
         "TOO_MANY_REQUESTS",
@@ -231,7 +232,7 @@ async fn apply_parsed(
     let comparing =
         compared.map(|document| holdfast_apply::diff::changes(client, document, documents));
     let diffs: Vec<Option<Vec<Change>>> =
-        stream::iter(comparing).buffered(COMPARISONS).try_collect().await?;
+        stream::iter(comparing).buffered(MAX_CONCURRENT_COMPARISONS).try_collect().await?;
     let options = Options {
         if_revision: request.if_revision,
         dry_run: request.dry_run,

@@ -151,7 +151,7 @@ impl ValidationContext<'_> {
         }
         let (method, command) = proposed.command();
         let command = with_note(command, self.note, view.answers.logic_version);
-        let allowed = context.may_in_session(self.session, actor, &command).await;
+        let allowed = context.authorize_in_session(self.session, actor, &command).await;
         if let Err(denial @ Rejection::Denied { .. }) = allowed {
             // A session reports the denial itself.
             return match self.session {

@@ -27,7 +27,7 @@ use crate::audit::attester::Attester;
 use crate::audit::reader_pool::Readers;
 use crate::consensus::{AgreementError, AgreementErrorKind, Consensus};
 use crate::failover::offline_backend::OfflineDesk;
-use crate::failover::registry::COMPILATIONS;
+use crate::failover::registry::COMPILATION_LIMITS;
 use crate::failover::run_check::REQUESTED_PROBES;
 use crate::failover::watch_history::Feed;
 use crate::node::{
@@ -35,7 +35,7 @@ use crate::node::{
 };
 use crate::regions::rbac_sync::RbacSync;
 use crate::resources::dry_run::Sessions;
-use crate::resources::manifests::BATCHES;
+use crate::resources::manifests::CONCURRENT_BATCH_LIMITS;
 use crate::server::caller::Call;
 use crate::server::fair_semaphore::FairSemaphore;
 use crate::server::local::LocalApi;
@@ -158,9 +158,9 @@ impl Context {
             local: LocalApi::default(),
             large: Arc::new(FairSemaphore::new(LARGE_ZONES)),
             probes: Arc::new(FairSemaphore::new(REQUESTED_PROBES)),
-            compilations: Arc::new(FairSemaphore::new(COMPILATIONS)),
+            compilations: Arc::new(FairSemaphore::new(COMPILATION_LIMITS)),
             changes: Arc::default(),
-            batches: Arc::new(FairSemaphore::new(BATCHES)),
+            batches: Arc::new(FairSemaphore::new(CONCURRENT_BATCH_LIMITS)),
             dry_runs: Arc::default(),
         }
     }

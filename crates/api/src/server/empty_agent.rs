@@ -21,7 +21,7 @@ use crate::server::LayerFuture;
 use crate::server::refusal::Refusal;
 
 /// Services and methods that diagnose or repair an empty agent.
-const SERVED: [&str; 7] = [
+const SERVED_WHILE_EMPTY: [&str; 7] = [
     "AuditService/VerifyLog",
     "ClusterService/GetCluster",
     "ClusterService/RecoverCluster",
@@ -46,7 +46,7 @@ fn needs_data(request: &Request<Body>) -> bool {
         return true;
     }
     let method = request.uri().path().strip_prefix("/holdfast.v1.");
-    method.is_some_and(|method| !SERVED.iter().any(|served| method.starts_with(served)))
+    method.is_some_and(|method| !SERVED_WHILE_EMPTY.iter().any(|served| method.starts_with(served)))
 }
 
 /// Adds [`EmptyAgent`] for the global group.

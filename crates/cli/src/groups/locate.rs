@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Response, Status};
 
-use super::presence_limit;
+use super::first_response_timeout;
 use crate::client::{Client, alerts, approvals, drills, incidents, plans, resources, retention};
 use crate::exit::Exit;
 use crate::failure::Failure;
@@ -127,10 +127,10 @@ impl BareId {
         let must_read = is_strict && matches!(self, Self::Drill(_) | Self::Run(_));
         for consistency in [pb::Consistency::Stale, pb::Consistency::Linearizable] {
             group.begin_again();
-            let asked = group.call_harmless("find the group that has this id", async |channel| {
+            let asked = group.call_idempotent("find the group that has this id", async |channel| {
                 self.ask(group, channel, consistency.into()).await
             });
-            let Ok(said) = timeout(presence_limit(group), asked).await else {
+            let Ok(said) = timeout(first_response_timeout(group), asked).await else {
                 return Ok(None);
             };
             match said {

@@ -196,7 +196,7 @@ impl RegistrationTask {
         let pb::RegisterRequest { service, endpoint, unhealthy, .. } = self.request.clone();
         let what = format!("keep endpoint {endpoint} of service {service} alive");
         let message = pb::KeepAliveRequest { service, endpoint, unhealthy };
-        let outcome = rpc!(client.call_harmless(&what), registry.keep_alive(message)).await;
+        let outcome = rpc!(client.call_idempotent(&what), registry.keep_alive(message)).await;
         if outcome.as_ref().is_err_and(|failure| failure.reason() == Some("LEASE_NOT_FOUND")) {
             return self.register().await.map(drop);
         }

@@ -15,7 +15,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{Answer, Attempt, Client, HEAD_START, Member, passes_over};
+use super::{Answer, Attempt, Client, HEAD_START, Member, should_try_next_member};
 use crate::failure::{Failure, problem_of};
 use crate::refresher::Refresher;
 use crate::roster::{Roster, SharedRoster};
@@ -170,7 +170,7 @@ impl Client {
                 "OTHER_CLUSTER".to_owned(),
                 format!("{} belongs to another cluster", member.address),
             ),
-            Err(status) if passes_over(&status) => return Err(status),
+            Err(status) if should_try_next_member(&status) => return Err(status),
             Err(status) => (problem_of(&status), status.message().to_owned()),
         };
         let details = ErrorDetails::with_error_info(reason, "holdfast", []);

@@ -36,13 +36,13 @@ impl Client {
     }
 
     /// As [`Client::apart`], but responses to one client do not make the other wait for a leader.
-    pub fn unanswered_copy(&self) -> Self {
+    pub fn clone_without_response_history(&self) -> Self {
         Self { answered: Arc::default(), ..self.apart() }
     }
 
     /// Returns a client of only the agent that responded last, over the same connection.
     pub fn pinned(&self) -> Self {
-        let mut client = self.unanswered_copy();
+        let mut client = self.clone_without_response_history();
         client.connection.members = vec![self.last_asked()];
         client.roster = Arc::default();
         client

@@ -133,7 +133,7 @@ impl Client {
     }
 
     /// Waits until an answer names region groups.
-    pub async fn groups_heard(&self) {
+    pub async fn await_region_groups(&self) {
         // The sender is a part of `self`, so this cannot fail.
         let _ = self.aim.heard.subscribe().wait_for(|groups| !groups.is_empty()).await;
     }

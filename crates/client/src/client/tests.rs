@@ -166,7 +166,7 @@ async fn a_member_that_failed_later_is_passed_over_and_none_is_waited_for_beyond
     client.hurry(second);
     assert_eq!((client.patience(), client.attempt_limit(1)), (second, second));
     client.hurry(Duration::ZERO);
-    assert_eq!(client.attempt_limit(1), LEAST_ATTEMPT, "it has time to connect");
+    assert_eq!(client.attempt_limit(1), MIN_ATTEMPT_TIMEOUT, "it has time to connect");
 }
 
 #[tokio::test(start_paused = true)]
@@ -350,11 +350,11 @@ fn parts_of_a_request_have_numbers_of_their_own() {
 #[tokio::test]
 async fn a_timeout_of_the_transport_counts_as_silence() {
     let connection = Connection { members: vec![], security: Security::Plaintext, group: None };
-    let client = Client::new(connection, RequestId(7), LEAST_ATTEMPT).expect("usable");
+    let client = Client::new(connection, RequestId(7), MIN_ATTEMPT_TIMEOUT).expect("usable");
     // With a longer limit, the transport notices the silence first.
     for problem in ["http2 error: keep-alive timed out", "TLS handshake timeout."] {
         let tried = Tried { member: "a1".into(), problem: problem.into() };
-        let passed = Passed { tried: vec![tried], ..Passed::default() };
+        let passed = FailedAttempts { tried: vec![tried], ..FailedAttempts::default() };
         assert!(
             client.next_when_unanswered(&passed).contains("any agent that does not respond"),
             "{problem}"
@@ -374,7 +374,7 @@ async fn silent_discovered_members_do_not_delay_the_retry_of_a_lease() {
     assert_eq!(client.agents_sharing_deadline(&client.last_asked(), &discovered), 1);
     client.hurry(hour);
     let message = pb::GetStatusRequest::default();
-    let asked = rpc!(client.call_harmless("renew"), status.get_status(message));
+    let asked = rpc!(client.call_idempotent("renew"), status.get_status(message));
     asked.await.expect("the configured agent is asked again meanwhile");
 }
 

@@ -118,7 +118,7 @@ impl Client {
             let pause = if is_command { ROUND_PAUSE } else { add_jitter(RETRY_PAUSE) };
             if !again || self.remaining() <= pause {
                 if is_command {
-                    open = open.map(|open| open.instead(self.repeat_with_number()));
+                    open = open.map(|open| open.instead(self.unknown_outcome_advice()));
                 }
                 return Err(open.unwrap_or(failure));
             }

@@ -13,7 +13,7 @@ use holdfast_wire::tls::CertificateFacts;
 use super::INTERVAL;
 use crate::failure::Failure;
 use crate::stubs::credentials;
-use crate::{Client, Member, passes_over};
+use crate::{Client, Member, should_try_next_member};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Reply {
@@ -50,7 +50,7 @@ async fn ask(client: &Client, address: &str, new: &[&CertificateFacts]) -> Reply
     let request = super::renewal::request(client, &material, true);
     let pem = match credentials(channel.clone()).renew_certificate(request).await {
         Ok(response) => response.into_inner().authorities,
-        Err(status) if passes_over(&status) => return Reply::Abstains,
+        Err(status) if should_try_next_member(&status) => return Reply::Abstains,
         Err(_) => String::new(),
     };
     let trusted = CertificateFacts::all_in(pem.as_bytes(), "the response").unwrap_or_default();

@@ -23,7 +23,7 @@ use crate::{Client, Member};
 /// How long a short command gives an address to show that it leads to a member.
 const FIRST_PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long short commands rely on the last probes while the membership stays the same.
-const PROBES_LAST: Duration = Duration::from_secs(600);
+const PROBE_RESULT_LIFETIME: Duration = Duration::from_secs(600);
 
 /// Why a list of members is rejected.
 const STALE_MEMBERS_ERROR: &str = "the agent has no quorum, or belongs to another cluster; if the \
@@ -160,7 +160,7 @@ impl Discovery {
     /// Errors: no agent has a current list of members.
     pub(super) async fn refresh(&mut self, round: &Round) -> Result<(), Failure> {
         let client = round.client.apart();
-        let asked = client.call_harmless("list the members", async |channel| {
+        let asked = client.call_idempotent("list the members", async |channel| {
             let response = client.describe(channel).await?;
             match self.known.is_current(response.get_ref()) {
                 true => Ok(response),
@@ -172,7 +172,7 @@ impl Discovery {
         let listed = addresses(&report);
         let addresses_to_verify = self.known.addresses_to_verify(configured, &listed);
         let now = crate::now();
-        let is_recent = now < Timestamp(self.known.probed_at_ms) + PROBES_LAST;
+        let is_recent = now < Timestamp(self.known.probed_at_ms) + PROBE_RESULT_LIFETIME;
         if round.is_first
             && listed == self.known.listed
             && (is_recent || addresses_to_verify.is_empty())

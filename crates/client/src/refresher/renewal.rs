@@ -15,17 +15,17 @@ use tonic::{Request, Status};
 
 use super::confirmation::confirm;
 use super::{INTERVAL, Round, Settings};
-use crate::certificate_reload::{Following, Part};
+use crate::certificate_reload::{Part, ReloadingCertificate};
 use crate::failure::Failure;
 use crate::stubs::credentials;
-use crate::{Client, passes_over, value_of};
+use crate::{Client, should_try_next_member, value_of};
 
 /// The pause after a failed renewal doubles up to this.
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// Keeps one set of certificate files current.
 pub(super) struct Renewal {
-    files: Arc<Following>,
+    files: Arc<ReloadingCertificate>,
     report: fn(&str),
     discovers: bool,
     /// The serial and the problem that were reported last.
@@ -43,7 +43,7 @@ struct Offer {
 }
 
 impl Renewal {
-    pub(super) fn new(files: Arc<Following>, settings: &Settings) -> Self {
+    pub(super) fn new(files: Arc<ReloadingCertificate>, settings: &Settings) -> Self {
         let serial = files.material().certificate().serial.clone();
         Self {
             files,
@@ -120,7 +120,7 @@ impl Renewal {
     async fn update_authorities(&self, round: &Round) -> Result<Offer, Failure> {
         let client = round.client.apart();
         let material = self.files.material();
-        let asked = value_of(client.call_harmless("list the CAs", async |channel| {
+        let asked = value_of(client.call_idempotent("list the CAs", async |channel| {
             credentials(channel).renew_certificate(request(&client, &material, true)).await
         }));
         // Older agents refuse this, and the program itself reports an outage.
@@ -197,14 +197,14 @@ fn check_endorsed(material: &TlsMaterial, offered: &[CertificateFacts]) -> Resul
 
 /// Asks every agent if need be, since only some hold the key of the right CA.
 async fn request_certificate(client: &Client, material: &TlsMaterial) -> Result<String, Failure> {
-    let asked = client.call_harmless("renew it", async |channel| {
+    let asked = client.call_idempotent("renew it", async |channel| {
         let request = request(client, material, false);
         match credentials(channel).renew_certificate(request).await {
             Ok(response) if is_successor(material, &response.get_ref().certificate) => Ok(response),
             Ok(_) => Err(Status::unavailable(
                 "the new certificate does not expire later than the current one",
             )),
-            Err(status) if passes_over(&status) => Err(status),
+            Err(status) if should_try_next_member(&status) => Err(status),
             Err(status) => Err(Status::unavailable(status.message())),
         }
     });

@@ -10,7 +10,7 @@ use crate::config::Bootstrap;
 use crate::log_store::LogStore;
 
 /// How long a message of another cluster of the same name is reported.
-pub(super) const RIVAL_REMEMBERED: Duration = Duration::from_secs(30);
+pub(super) const RIVAL_CLUSTER_RETENTION: Duration = Duration::from_secs(30);
 
 impl Group {
     /// Returns `true` if another cluster of the same name counts this agent as its member.
@@ -27,7 +27,7 @@ impl Group {
         let config = &self.0.config;
         let founds_unasked = config.bootstrap == Bootstrap::Static && config.founding.is_none();
         if founds_unasked && self.members_to_restore().is_ok_and(|it| it.members.len() == 1) {
-            self.0.is_accidental.store(true, Ordering::Relaxed);
+            self.0.is_founded_on_wiped_disk.store(true, Ordering::Relaxed);
             self.halt(&format!("two clusters have the same name, and this one is empty: {repair}"));
         }
     }
@@ -40,7 +40,7 @@ impl Group {
 
     /// Returns `true` if this member lacks the cluster's data, and does not form a group by itself.
     pub fn awaits_data(&self) -> bool {
-        if self.0.is_accidental.load(Ordering::Relaxed) {
+        if self.0.is_founded_on_wiped_disk.load(Ordering::Relaxed) {
             return true;
         }
         self.0.config.bootstrap != Bootstrap::Static && self.0.log.is_some() && self.is_empty()

@@ -105,7 +105,7 @@ struct Inner {
     /// The last message of a group that knows this member with another data directory.
     rival: Heard,
     /// Set once this group is known to have been founded on a wiped disk.
-    is_accidental: std::sync::atomic::AtomicBool,
+    is_founded_on_wiped_disk: std::sync::atomic::AtomicBool,
     denials: Denials,
     /// The latest round trips to the other members.
     samples: adaptive_timers::Samples,

@@ -205,7 +205,7 @@ pub(super) fn entry_with_cause(
     now_ms: u64,
 ) -> Entry {
     let mut entry = entry(record, now_ms);
-    let known = lines.iter().find_map(|line| summary::move_of(line, record));
+    let known = lines.iter().find_map(|line| summary::move_caused_by_override(line, record));
     if let Some((change, known)) = requested_move(record).zip(known) {
         entry.text = moved_because(&record.service, change, &known.text);
     }

@@ -15,7 +15,7 @@ use super::{SharedConsole, cookie};
 use crate::browser::cookies;
 
 /// The cookies with the parts of a session. Most sessions need only the first.
-const COOKIES: [&str; 4] = [
+const SESSION_COOKIE_NAMES: [&str; 4] = [
     "__Host-holdfast-session",
     "__Host-holdfast-session-2",
     "__Host-holdfast-session-3",
@@ -82,8 +82,10 @@ fn kept_groups(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
 
 /// Returns the `Set-Cookie` values that delete the parts in a request, except the first `kept`.
 pub(super) fn deleted_cookies(headers: &HeaderMap, kept: usize) -> Vec<String> {
-    let sent =
-        COOKIES.into_iter().skip(kept).filter(|name| cookies(headers, name).next().is_some());
+    let sent = SESSION_COOKIE_NAMES
+        .into_iter()
+        .skip(kept)
+        .filter(|name| cookies(headers, name).next().is_some());
     sent.map(|name| cookie(name, "", Duration::ZERO)).collect()
 }
 
@@ -120,7 +122,7 @@ impl SharedConsole {
         let expires_at = started_at + lifetime;
         let session = Session { name: user.name, groups, groups_note, started_at, expires_at };
         let sealed = self.pages.sealer().seal(&self.session_context(issuer), &session);
-        if sealed.len() > COOKIES.len() * PART_BYTES {
+        if sealed.len() > SESSION_COOKIE_NAMES.len() * PART_BYTES {
             return Err(OidcError {
                 problem: format!(
                     "your {} groups with role bindings do not fit into a session cookie",
@@ -133,7 +135,7 @@ impl SharedConsole {
         }
         tracing::info!(user = session.name, "a user has signed in to the console");
         let parts = sealed.as_bytes().chunks(PART_BYTES).map(String::from_utf8_lossy);
-        Ok(COOKIES
+        Ok(SESSION_COOKIE_NAMES
             .into_iter()
             .zip(parts)
             .map(|(name, part)| cookie(name, &part, lifetime))
@@ -142,8 +144,10 @@ impl SharedConsole {
 
     /// Returns the session of a request, unless it has expired or ended.
     pub(super) fn session(&self, headers: &HeaderMap) -> Option<Session> {
-        let sealed: String =
-            COOKIES.into_iter().map_while(|name| cookies(headers, name).next()).collect();
+        let sealed: String = SESSION_COOKIE_NAMES
+            .into_iter()
+            .map_while(|name| cookies(headers, name).next())
+            .collect();
         let mut contexts = self.config.issuers.iter().map(|it| self.session_context(&it.issuer));
         let session: Session =
             contexts.find_map(|context| self.pages.sealer().open(&context, &sealed))?;

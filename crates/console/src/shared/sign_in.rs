@@ -22,7 +22,7 @@ use crate::query::Query;
 /// The page to which the provider returns the browser. A named issuer has one below it.
 pub(super) const CALLBACK: &str = "auth/callback";
 /// The page that starts a sign-in at the issuer that the user has chosen.
-pub(super) const CHOICE: &str = "auth/start";
+pub(super) const START_SIGN_IN_PATH: &str = "auth/start";
 /// The time that a user has to sign in at the provider.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(900);
 /// The longest link that survives a sign-in. Browsers drop cookies of more than 4 KiB.
@@ -134,7 +134,7 @@ impl SharedConsole {
             if prompt == Prompt::Always {
                 query.append_pair("prompt", "login");
             }
-            (issuer.label().to_owned(), format!("/{CHOICE}?{}", query.finish()))
+            (issuer.label().to_owned(), format!("/{START_SIGN_IN_PATH}?{}", query.finish()))
         };
         let links = self.config.issuers.iter().map(link).collect();
         let text = "Choose your identity provider.".to_owned();

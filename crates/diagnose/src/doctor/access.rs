@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_apply::{RedundantBinding, outdone};
+use holdfast_apply::{RedundantBinding, find_redundant_bindings};
 use holdfast_ops::resource::{Resource, ResourceSpec, Role, RoleBinding};
 use holdfast_present::humanize;
 use holdfast_wire::pb::v1 as pb;
@@ -100,7 +100,7 @@ fn check_broad_access(declared: &[Resource]) -> Vec<Finding> {
 /// The bindings that do not limit their subjects, by the one that allows more.
 fn check_redundant_bindings(declared: &[Resource]) -> Vec<Finding> {
     let mut by_broader_binding: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for RedundantBinding { binding, by, .. } in outdone(declared) {
+    for RedundantBinding { binding, by, .. } in find_redundant_bindings(declared) {
         by_broader_binding.entry(by).or_default().push(binding);
     }
     let finding = |(by, names): (String, Vec<String>)| {

@@ -70,7 +70,7 @@ pub(super) fn check_quorum(survey: &Survey, margin: Option<QuorumMargin>) -> Vec
     let cluster = &survey.cluster;
     let stopped = || survey.members.iter().any(|member| member.stopped().is_some());
     if let Some(text) = rivals::conflict(survey) {
-        return vec![Finding::bad("quorum", text, rivals::ADVICE)];
+        return vec![Finding::bad("quorum", text, rivals::RIVAL_CLUSTERS_ADVICE)];
     }
     if awaits_data(cluster) {
         let text = "none of the responding agents has the cluster's data";
@@ -216,7 +216,7 @@ pub(super) fn next_step(part: &str, detail: &str, member: &str) -> String {
             format!("free disk space on {member} before you restart it: df -h, dmesg")
         }
         "freshness" => "bring a majority of the voters back: holdfast cluster status".to_owned(),
-        "cluster" => rivals::ADVICE.to_owned(),
+        "cluster" => rivals::RIVAL_CLUSTERS_ADVICE.to_owned(),
         "data" => format!("let {member} rejoin: docs/guides/maintain-a-cluster.md"),
         "audit" => format!("check the disk of {member}: df -h, dmesg"),
         _ => format!("check the log of {member}"),

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use holdfast_apply::lints::without_target;
 use holdfast_client::{Client, reads};
-use holdfast_manifest::lints::MAX_ASKED;
+use holdfast_manifest::lints::MAX_NAME_LOOKUPS;
 use holdfast_present::humanize;
 use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
@@ -21,7 +21,7 @@ pub(super) async fn check(client: &mut Client, zones: &[pb::ZoneEntry]) -> Vec<F
     let own: Vec<&pb::ZoneEntry> = zones.iter().filter(|entry| entry.copy.is_none()).collect();
     let mut findings = Vec::new();
     let mut checked = 0;
-    let mut lookups_left = MAX_ASKED;
+    let mut lookups_left = MAX_NAME_LOOKUPS;
     let mut records = 0;
     for entry in own.iter().take(MAX_ZONES) {
         records += u64::from(entry.records);

@@ -13,7 +13,7 @@ pub(super) async fn check(client: &Client) -> Vec<Finding> {
     let consistency = pb::Consistency::Stale.into();
     let message = pb::ListRegionGroupsRequest { consistency, group: 0, with_services: false };
     let what = "list the owners of zones";
-    let answer = rpc!(client.call_harmless(what), regions.list_region_groups(message));
+    let answer = rpc!(client.call_idempotent(what), regions.list_region_groups(message));
     answer.await.map(|answer| check_lost_zones(&answer.zones)).unwrap_or_default()
 }
 

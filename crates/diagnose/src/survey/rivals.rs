@@ -15,7 +15,7 @@ pub const OTHER_CA_ADVICE: &str = "if `holdfast init` was run there again, stop 
     which answers DNS without this cluster's data, and let it rejoin: docs/guides/maintain-a-cluster.md";
 
 /// How to end up with one cluster.
-pub const ADVICE: &str = "compare them with `holdfast status --endpoint HOST:PORT`; stop the \
+pub const RIVAL_CLUSTERS_ADVICE: &str = "compare them with `holdfast status --endpoint HOST:PORT`; stop the \
     agents of the cluster that you discard, and let them rejoin: \
     docs/guides/maintain-a-cluster.md";
 

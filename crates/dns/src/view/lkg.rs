@@ -159,7 +159,8 @@ impl Saved {
 
     /// Reserves disk space for a next file that is longer by `growth`. Returns `true` on success.
     pub(super) fn reserve(&self, growth: u64) -> bool {
-        open_beside(&beside(&self.path)).is_ok_and(|next| keep_room(&next, self.length() + growth))
+        open_beside(&beside(&self.path))
+            .is_ok_and(|next| reserve_disk_space(&next, self.length() + growth))
     }
 
     /// Runs `copy` with a reader at the first name. Errors: the body is not the one that was written.
@@ -256,7 +257,7 @@ pub(crate) fn save_after(
     put_in_place(&beside, path).map_err(failed("put in place"))?;
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(failed("make durable"))?;
     remove_file(&lkg_journal::path_for(path));
-    keep_room(&open_beside(&beside).map_err(failed("reserve space for"))?, saved.length());
+    reserve_disk_space(&open_beside(&beside).map_err(failed("reserve space for"))?, saved.length());
     Ok(saved)
 }
 
@@ -369,7 +370,7 @@ fn write_over(file: &mut File, path: &Path, body: WriteBody<'_>) -> io::Result<S
     if before.len() > length {
         // Whatever is behind the end goes as well; it is taken back before others have it.
         file.set_len(length)?;
-        keep_room(file, length);
+        reserve_disk_space(file, length);
     }
     Ok(saved)
 }
@@ -409,7 +410,7 @@ fn put_in_place(beside: &Path, path: &Path) -> io::Result<()> {
 }
 
 /// Reserves disk space for a file that is somewhat longer than `length`. Returns `true` on success.
-fn keep_room(file: &File, length: u64) -> bool {
+fn reserve_disk_space(file: &File, length: u64) -> bool {
     let wanted = length + GROWTH.max(length / 4);
     let taken = file.metadata().and_then(|before| match room(&before) {
         room if room >= wanted => Ok(()),

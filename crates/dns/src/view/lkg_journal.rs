@@ -23,7 +23,7 @@ use crate::view::lkg::{self, Saved};
 /// Files below this size have no journal, because rewriting them is cheap.
 const MIN_FILE_BYTES: u64 = 64 << 10;
 /// The space that is reserved with a file covers a journal of its size divided by this.
-const RESERVED_DIVISOR: u64 = 8;
+const JOURNAL_SPACE_DIVISOR: u64 = 8;
 
 /// The changed data, followed by the removed zones, names and external names.
 type AnswerChanges = (Answers, Vec<DnsName>, Vec<DnsName>, Vec<DnsName>);
@@ -79,7 +79,8 @@ impl Journal {
 ///
 /// A site outage changes most of a file, so a lower limit would rewrite it during the failover.
 fn make_room(file: &Saved, length: u64) -> bool {
-    length <= file.length() / RESERVED_DIVISOR || (length <= file.length() && file.reserve(length))
+    length <= file.length() / JOURNAL_SPACE_DIVISOR
+        || (length <= file.length() && file.reserve(length))
 }
 
 pub(super) fn path_for(file: &Path) -> PathBuf {

@@ -38,7 +38,7 @@ impl<'a> Pipeline<'a> {
     /// ordinary failback.
     fn update_unserved(&self, draft: &mut Draft<'a>) {
         let next = self.without_unserved_failures(&draft.memory, &draft.answer);
-        self.adopt_if_invisible(draft, next);
+        self.adopt_if_clients_unaffected(draft, next);
         if draft.answer.basis != Basis::AllDown && self.any_awaits_admission(&draft.memory) {
             let mut next = draft.memory.clone();
             for (pool, endpoint) in self.inputs.spec.endpoints() {
@@ -46,10 +46,10 @@ impl<'a> Pipeline<'a> {
                     next.set_admission(&endpoint.name, Admission::In);
                 }
             }
-            self.adopt_if_invisible(draft, next);
+            self.adopt_if_clients_unaffected(draft, next);
         }
-        let next = self.with_live_home(draft.memory.clone());
-        self.adopt_if_invisible(draft, next);
+        let next = self.replace_down_home_pool(draft.memory.clone());
+        self.adopt_if_clients_unaffected(draft, next);
     }
 
     pub(super) fn without_unserved_failures(
@@ -126,11 +126,11 @@ impl<'a> Pipeline<'a> {
                     && self.health(name).known() == Verdict::Up
             });
         }
-        self.with_live_home(memory)
+        self.replace_down_home_pool(memory)
     }
 
     /// Replaces a home pool that is down: by the serving pool, or else by the first standby.
-    fn with_live_home(&self, mut memory: Memory<'a>) -> Memory<'a> {
+    fn replace_down_home_pool(&self, mut memory: Memory<'a>) -> Memory<'a> {
         if memory.home.is_some_and(|home| self.is_down(home, &memory)) {
             let was_up = |pool: &&Pool| self.was_up(pool, &memory);
             let serving = memory.serving.filter(|_| self.pin.is_none()).filter(was_up);
@@ -171,7 +171,7 @@ impl<'a> Pipeline<'a> {
         next.set_admission(&endpoint.name, Admission::In);
         self.release_ipv4_standby(&draft.answer, &mut next);
         if ends_outage {
-            next = self.with_live_home(next);
+            next = self.replace_down_home_pool(next);
         }
         let motive = match draft.memory.admission_of(endpoint) {
             Admission::New => ChangeMotive::FirstVerdict,

@@ -87,7 +87,7 @@ impl<'a> Pipeline<'a> {
         next: Memory<'a>,
         motive: ChangeMotive<'a>,
     ) {
-        let Some((next, to)) = self.adopt_if_invisible(draft, next) else { return };
+        let Some((next, to)) = self.adopt_if_clients_unaffected(draft, next) else { return };
         let from = &draft.answer;
         let cause = self.cause_of(draft, &to, motive);
         let kind = self.classify_change(from, &to, motive);
@@ -109,7 +109,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Adopts a change that clients cannot see. Returns any other, with its answer.
-    pub(super) fn adopt_if_invisible(
+    pub(super) fn adopt_if_clients_unaffected(
         &self,
         draft: &mut Draft<'a>,
         mut next: Memory<'a>,

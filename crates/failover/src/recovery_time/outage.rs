@@ -12,7 +12,7 @@ use super::{GroupTimes, Recovery, Shortfall, detection, predict};
 use crate::ttl::calm_ttl;
 
 /// The failures after which an observer has also ruled out a fault of its own network.
-const FAILURES_WITH_PROOF: u16 = 3;
+const FAILURES_TO_RULE_OUT_ISOLATION: u16 = 3;
 
 /// A limit on concurrent probes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -86,7 +86,7 @@ impl SiteOutage {
         if matches!(check.kind, CheckKind::Heartbeat(_)) {
             return declared;
         }
-        let least = if group.doubt.is_zero() { 1 } else { FAILURES_WITH_PROOF };
+        let least = if group.doubt.is_zero() { 1 } else { FAILURES_TO_RULE_OUT_ISOLATION };
         let rounds = u32::from(check.fall.max(least));
         let gap = check.confirm.min(check.interval).max(check.timeout);
         let first = check.interval.saturating_add(check.timeout);

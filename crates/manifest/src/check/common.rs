@@ -6,7 +6,7 @@ use holdfast_types::spec::{Address, Check, CheckEffect, CheckFamily, CheckKind};
 use serde::{Deserialize, Serialize};
 
 use super::keys::key_group;
-use super::{CheckForm, Problem, Type, WEB};
+use super::{CheckForm, HTTP_TYPES, Problem, Type};
 use crate::Resolver;
 use crate::duration::Span;
 
@@ -67,7 +67,7 @@ pub(super) fn build(mut form: CheckForm, files: &dyn Resolver) -> Result<Check, 
         return Err(("extract", "this key is valid only in a step of a transaction".into()));
     }
     let keys = &mut form.keys.common;
-    if keys.address.is_some() && WEB.contains(&form.r#type) {
+    if keys.address.is_some() && HTTP_TYPES.contains(&form.r#type) {
         keys.port.get_or_insert(if form.r#type == Type::Https { 443 } else { 80 });
     }
     let is_advisory = keys.address.is_some()
@@ -107,7 +107,7 @@ pub(super) fn export(check: &Check, keys: &mut CommonKeys) {
     keys.latency_factor = check.latency_factor;
     keys.address_family = Some(check.address_family).filter(|family| *family != CheckFamily::Any);
     // A heartbeat is not probed: its timing is shown only where it is not the default.
-    if !matches!(check.kind, CheckKind::Heartbeat(_)) || !idle_keys(check).is_empty() {
+    if !matches!(check.kind, CheckKind::Heartbeat(_)) || !ineffective_keys(check).is_empty() {
         keys.interval = Some(Span(check.interval));
         keys.timeout = Some(Span(check.timeout));
         keys.rise = Some(check.rise);
@@ -176,7 +176,7 @@ impl Timing {
 }
 
 /// The keys of a heartbeat check that differ from their defaults and have no effect: nobody probes its endpoint.
-pub fn idle_keys(check: &Check) -> Vec<&'static str> {
+pub fn ineffective_keys(check: &Check) -> Vec<&'static str> {
     let usual = Timing::usual(check.interval);
     let keys = [
         ("interval", check.interval != INTERVAL),
@@ -191,14 +191,14 @@ pub fn idle_keys(check: &Check) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::idle_keys;
+    use super::ineffective_keys;
     use crate::sample::{SERVICE, service};
 
     #[test]
     fn keys_that_a_heartbeat_check_does_not_use_are_found() {
         let idle = |check: &str| {
             let service = service(&SERVICE.replace("type: tcp", &format!("type: {check}")));
-            idle_keys(&service.checks[0])
+            ineffective_keys(&service.checks[0])
         };
         let beat = "heartbeat, ttl: 30s";
         assert_eq!(idle(beat), [""; 0]);

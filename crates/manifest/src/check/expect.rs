@@ -4,7 +4,7 @@ use holdfast_types::spec::Assertion;
 use serde::{Deserialize, Serialize};
 
 use super::keys::PresentKey;
-use super::{Type, WEB};
+use super::{HTTP_TYPES, Type};
 use crate::guards;
 use crate::text::{Bytes, Codes};
 
@@ -80,14 +80,14 @@ impl Expect {
     pub(super) fn present(&self) -> Vec<PresentKey> {
         use Type::{Dns, Http, Https, Promql, Tcp, Udp};
         let keys: [(&str, bool, &[Type]); 9] = [
-            ("expect.status", !self.status.is_empty(), WEB),
-            ("expect.body_contains", self.body_contains.is_some(), WEB),
-            ("expect.body_matches", self.body_matches.is_some(), WEB),
-            ("expect.body_pointer", self.body_pointer.is_some(), WEB),
+            ("expect.status", !self.status.is_empty(), HTTP_TYPES),
+            ("expect.body_contains", self.body_contains.is_some(), HTTP_TYPES),
+            ("expect.body_matches", self.body_matches.is_some(), HTTP_TYPES),
+            ("expect.body_pointer", self.body_pointer.is_some(), HTTP_TYPES),
             ("expect.received", self.received.is_some(), &[Tcp, Udp]),
             ("expect.rcode", self.rcode.is_some(), &[Dns]),
             ("expect.data", !self.data.is_empty(), &[Dns]),
-            ("expect.standby_status", !self.standby_status.is_empty(), WEB),
+            ("expect.standby_status", !self.standby_status.is_empty(), HTTP_TYPES),
             ("expect.assertions", !self.assertions.is_empty(), &[Http, Https, Dns, Promql]),
         ];
         keys.into_iter()

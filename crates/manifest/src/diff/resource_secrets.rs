@@ -6,7 +6,7 @@ use holdfast_ops::resource::{Resource, ResourceKind};
 use holdfast_present::sanitize::SECRET;
 use holdfast_seal::is_sealed;
 
-use super::secrets::{CHANGED, NOT_COMPARED, SEALED_ANEW};
+use super::secrets::{CHANGED, NOT_COMPARED, RESEALED_PLACEHOLDER};
 
 /// Both resources without their secrets. Where one differs, the second has other words in its place.
 ///
@@ -26,7 +26,7 @@ pub(super) async fn hidden<E>(
         let is_new = known.is_empty() || text.is_empty();
         words.push(match (is_sealed(known), is_sealed(text)) {
             _ if is_new || known == text => SECRET,
-            (true, true) => SEALED_ANEW,
+            (true, true) => RESEALED_PLACEHOLDER,
             (false, false) => CHANGED,
             (true, false) | (false, true) => {
                 let mut changed = before.clone();

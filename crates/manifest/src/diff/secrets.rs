@@ -16,7 +16,7 @@ use holdfast_types::spec::Service;
 /// A secret that differs.
 pub(super) const CHANGED: &str = "(changed secret)";
 /// A secret whose sealed text differs.
-pub(super) const SEALED_ANEW: &str = "(secret, resealed)";
+pub(super) const RESEALED_PLACEHOLDER: &str = "(secret, resealed)";
 /// A secret of which nobody said whether it differs.
 pub(super) const NOT_COMPARED: &str = "(secret, not compared)";
 
@@ -62,7 +62,7 @@ async fn words<E>(
         let Some(known) = stored.get(place) else { continue };
         let word = match (is_sealed(known), is_sealed(text)) {
             _ if known == text => SECRET,
-            (true, true) => SEALED_ANEW,
+            (true, true) => RESEALED_PLACEHOLDER,
             (false, false) => CHANGED,
             (true, false) | (false, true) => {
                 open.push(place);

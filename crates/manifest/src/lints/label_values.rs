@@ -54,7 +54,7 @@ impl KnownLabelValues {
         for matcher in matchers.iter().filter(|one| !self.has_value_of(one)) {
             odd.entry(matcher.name()).or_default().insert(matcher.value());
         }
-        odd.into_iter().map(|(label, values)| self.doubt(label, &values)).collect()
+        odd.into_iter().map(|(label, values)| self.unknown_values_warning(label, &values)).collect()
     }
 
     /// Whether a known value is what the matcher asks for, or leaves out.
@@ -68,7 +68,7 @@ impl KnownLabelValues {
         is_meant("") || values.iter().any(|value| is_meant(value))
     }
 
-    fn doubt(&self, label: &str, values: &BTreeSet<&str>) -> String {
+    fn unknown_values_warning(&self, label: &str, values: &BTreeSet<&str>) -> String {
         let values: Vec<String> = values.iter().map(|value| format!("{value:?}")).collect();
         let known: Vec<&str> =
             self.0.get(label).into_iter().flatten().map(String::as_str).collect();
@@ -78,14 +78,14 @@ impl KnownLabelValues {
                 ("alert of Holdfast", list)
             }
             _ if known.is_empty() => (label, "there is none".to_owned()),
-            "severity" => ("severity of Holdfast", there_are(&known)),
-            _ => (label, there_are(&known)),
+            "severity" => ("severity of Holdfast", describe_known_values(&known)),
+            _ => (label, describe_known_values(&known)),
         };
         format!("no {what} is called {}; {next}", humanize::first(&values, MAX_NAMED))
     }
 }
 
-fn there_are(known: &[&str]) -> String {
+fn describe_known_values(known: &[&str]) -> String {
     let verb = if known.len() == 1 { "is" } else { "are" };
     format!("there {verb} {}", humanize::first(known, MAX_NAMED))
 }

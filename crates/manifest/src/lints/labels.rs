@@ -15,7 +15,7 @@ pub fn of_resource(resource: &Resource) -> Vec<String> {
 }
 
 /// Warns of label names that are neither built in nor set by a service among the documents.
-pub fn of_label_names(documents: &[Manifest]) -> Vec<String> {
+pub fn label_name_warnings(documents: &[Manifest]) -> Vec<String> {
     let known = declared_by(documents);
     let resources = documents.iter().filter_map(|document| match document {
         Manifest::Resource(resource) => Some(resource),
@@ -88,7 +88,7 @@ mod tests {
         let mut service = sample::service(sample::SERVICE);
         service.context.metadata.labels.insert("env".into(), "prod".into());
         let documents = [Manifest::Service(service), Manifest::Resource(resource.clone())];
-        [of_label_names(&documents), of_resource(&resource)].concat()
+        [label_name_warnings(&documents), of_resource(&resource)].concat()
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::records::target_of;
 use crate::Manifest;
 
 /// Names that a run asks the cluster for at the most.
-pub const MAX_ASKED: usize = 64;
+pub const MAX_NAME_LOOKUPS: usize = 64;
 
 /// The names of the services that a run declares.
 pub fn names_of_services(documents: &[Manifest]) -> BTreeSet<&DnsName> {

@@ -44,7 +44,7 @@ fn json_elements(text: &str) -> Option<Vec<Range<usize>>> {
 }
 
 /// Returns a part of a text after enough white space to keep its line and column.
-pub(super) fn at_its_position(text: &str, range: Range<usize>) -> String {
+pub(super) fn pad_to_source_position(text: &str, range: Range<usize>) -> String {
     let before = &text[..range.start];
     let lines = before.matches('\n').count();
     let columns = before.chars().rev().take_while(|character| *character != '\n').count();

@@ -10,7 +10,7 @@ use crate::{ManifestError, TextPosition, parse_errors};
 const INVALID_IP: &str = "invalid IP address";
 
 /// The error of a manifest, in words about the variable that its value has.
-pub(crate) fn explained(error: ManifestError, text: &str) -> ManifestError {
+pub(crate) fn explain_variable_error(error: ManifestError, text: &str) -> ManifestError {
     if !current(|variables| variables.are_text()) {
         return error;
     }

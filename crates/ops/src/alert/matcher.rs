@@ -23,7 +23,7 @@ use super::{AlertFamily, Labels, Severity};
 use crate::go_pattern::GoPattern;
 
 /// Longest pattern that is translated, in bytes. A stored pattern is at most half as long.
-const MAX_TRANSLATED: usize = 1024;
+const MAX_TRANSLATED_PATTERN_BYTES: usize = 1024;
 /// Quotation marks that people type or paste in place of `"`.
 const OTHER_QUOTES: &str = "'`´‘’‚‛“”„‟«»‹›′″＂";
 
@@ -115,7 +115,7 @@ impl Parsed {
         // The translation drops a leading `(?i)` where lowering ASCII is not enough, as for `[A-z]`.
         let drops_flag = |plain: &str| self.value.starts_with("(?i)") && !plain.starts_with("(?i)");
         if self.comparison.is_regex()
-            && self.value.len() <= MAX_TRANSLATED
+            && self.value.len() <= MAX_TRANSLATED_PATTERN_BYTES
             && let Some(plain) = GoPattern::parse(&self.value).ok().and_then(|it| it.for_matcher())
             && (Pattern::cost(&self.value).is_none()
                 || drops_flag(&plain) && Pattern::cost(&plain).is_some())

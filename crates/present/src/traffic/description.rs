@@ -61,7 +61,7 @@ impl Description {
     }
 
     /// Describes the steps that the client takes in a cluster below version 19.
-    pub fn of_steps(change: &Change, dns: Vec<DnsChange>) -> Self {
+    pub fn from_client_steps(change: &Change, dns: Vec<DnsChange>) -> Self {
         let switchover = change.steps.iter().find_map(|step| match step {
             Step::Switchover(pool) => Some(pool.clone()),
             _ => None,

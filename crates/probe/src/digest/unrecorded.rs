@@ -22,7 +22,8 @@ impl Digest {
             .range(first..)
             .take_while(|(target, _)| target.service == status.spec.id)
             .filter(|(target, entry)| {
-                find_check(status, target).is_some_and(|check| lacks(check, observer, &entry.state))
+                find_check(status, target)
+                    .is_some_and(|check| lacks_local_opinion(check, observer, &entry.state))
             })
             .map(|(target, _)| target.clone())
             .collect();
@@ -46,7 +47,7 @@ fn find_check<'a>(status: &'a ServiceStatus, target: &Target) -> Option<&'a Chec
 }
 
 /// Returns `true` if the group would accept the local opinion, and does not have it.
-fn lacks(check: &CheckStatus, observer: AgentId, local: &TargetState) -> bool {
+fn lacks_local_opinion(check: &CheckStatus, observer: AgentId, local: &TargetState) -> bool {
     check.fingerprint == local.fingerprint
         && check.opinions.by_observer(observer).is_none_or(|it| !is_current(it, local))
 }

@@ -85,7 +85,7 @@ async fn ask(
 }
 
 /// Checks whether the query of a check can be made. Errors: the invalid field, and the reason.
-pub(crate) fn possible(check: &DnsCheck) -> Result<(), SettingError> {
+pub(crate) fn validate_settings(check: &DnsCheck) -> Result<(), SettingError> {
     ProbeQuery::of(check)?;
     assertions::validate(&check.assertions)
 }

@@ -14,7 +14,7 @@ use hyper::{Method, StatusCode};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::http::{UrlRequest, possible_url, send_to_url};
+use super::http::{UrlRequest, send_to_url, validate_url};
 use crate::attribution::{Step, dependency_failed, failed};
 use crate::prober::ProbeContext;
 use crate::setting_error::SettingError;
@@ -77,9 +77,9 @@ pub(crate) async fn probe(course: &mut ProbeContext<'_>, check: &DomainCheck) ->
 }
 
 /// Checks the URL of a check. Errors: `field: reason`.
-pub(crate) fn possible(check: &DomainCheck) -> Result<(), SettingError> {
+pub(crate) fn validate_settings(check: &DomainCheck) -> Result<(), SettingError> {
     let url = check.rdap.as_deref().unwrap_or(BOOTSTRAP);
-    possible_url(url, &[]).map_err(|error| SettingError::new("rdap", error.text))
+    validate_url(url, &[]).map_err(|error| SettingError::new("rdap", error.text))
 }
 
 /// Returns the base URL of the server for the check's domain.

@@ -35,7 +35,7 @@ pub(crate) use self::hop::usual_authority;
 pub(crate) use self::oauth2::Tokens;
 pub(crate) use self::route::{connect_only, test_proxy};
 pub(crate) use self::session::{Session, probe as probe_session};
-pub(crate) use self::url_request::{UrlRequest, possible_url, send_to_url};
+pub(crate) use self::url_request::{UrlRequest, send_to_url, validate_url};
 use crate::attribution::{Step, Stop, abstained, failed};
 use crate::batch::give_way;
 use crate::charset::to_utf8;
@@ -81,10 +81,13 @@ pub(crate) async fn probe(
 }
 
 /// Says whether the request of a check can be made. Errors: the field, and what is wrong with it.
-pub(crate) fn possible(endpoint: &Endpoint, check: &HttpCheck) -> Result<(), SettingError> {
+pub(crate) fn validate_settings(
+    endpoint: &Endpoint,
+    check: &HttpCheck,
+) -> Result<(), SettingError> {
     let hop = Hop::first(endpoint, check, None)?;
     if let Some(proxy) = &check.proxy {
-        route::possible_proxy(proxy)?;
+        route::validate_proxy(proxy)?;
     }
     match check.version {
         HttpVersion::Http11 => hop.written().map(drop),

@@ -9,7 +9,7 @@ use hyper::Method;
 use serde_json::Value;
 use url::{Url, form_urlencoded};
 
-use super::http::{UrlRequest, possible_url, send_to_url};
+use super::http::{UrlRequest, send_to_url, validate_url};
 use crate::assertions;
 use crate::attribution::{Step, Stop, abstained, dependency_failed};
 use crate::exchange::{Answer, BODY_LIMIT};
@@ -71,12 +71,12 @@ pub(crate) async fn probe(course: &mut ProbeContext<'_>, check: &PromqlCheck) ->
 }
 
 /// Checks the placeholders, URLs and assertions of a check. Errors: `field: reason`.
-pub(crate) fn possible(check: &PromqlCheck) -> Result<(), SettingError> {
+pub(crate) fn validate_settings(check: &PromqlCheck) -> Result<(), SettingError> {
     fill_query(&check.expr, [""; 4])?;
     for (place, server) in check.servers.iter().enumerate() {
         let url =
             query_url(server).map_err(|why| SettingError::new(format!("servers[{place}]"), why))?;
-        possible_url(url.as_str(), &check.headers)?;
+        validate_url(url.as_str(), &check.headers)?;
     }
     let mut all = check.assertions.iter();
     if let Some(place) = all.position(|it| it.operator == AssertOperator::NotExists) {

@@ -4,7 +4,7 @@ use holdfast_types::spec::{
     CheckKind, Endpoint, Extraction, ResponsePart, TransactionCheck, TransactionStep,
 };
 
-use super::{Judged, by_itself, has_body, problem, with};
+use super::{ValidationResult, by_itself, has_body, problem, with};
 use crate::expect::Patterns;
 use crate::placeholders::is_group;
 use crate::setting_error::SettingError;
@@ -14,7 +14,7 @@ use crate::template::{Variables, render};
 const STAND_IN: &str = "1";
 
 /// Checks the variables, requests and extractions of all steps.
-pub(super) fn possible(check: &TransactionCheck) -> Judged {
+pub(super) fn possible(check: &TransactionCheck) -> ValidationResult {
     each_step(check, |step, request| {
         by_itself(request)?;
         step.extract.iter().try_for_each(|extraction| extraction_of(step, extraction))
@@ -22,15 +22,15 @@ pub(super) fn possible(check: &TransactionCheck) -> Judged {
 }
 
 /// Checks that all requests can be made to an endpoint.
-pub(super) fn possible_with(check: &TransactionCheck, endpoint: &Endpoint) -> Judged {
+pub(super) fn possible_with(check: &TransactionCheck, endpoint: &Endpoint) -> ValidationResult {
     each_step(check, |_, request| with(request, endpoint))
 }
 
 /// Visits each step with its request, which can use only the variables that are set before it.
 fn each_step(
     check: &TransactionCheck,
-    visit: impl Fn(&TransactionStep, &CheckKind) -> Judged,
-) -> Judged {
+    visit: impl Fn(&TransactionStep, &CheckKind) -> ValidationResult,
+) -> ValidationResult {
     let mut variables = Variables::new();
     for (name, _) in &check.secrets {
         define(&mut variables, "secrets", name)?;
@@ -61,7 +61,7 @@ fn each_step(
     Ok(())
 }
 
-fn define(variables: &mut Variables, key: &str, name: &str) -> Judged {
+fn define(variables: &mut Variables, key: &str, name: &str) -> ValidationResult {
     if is_group(name) {
         let text = "the names 1 to 9 are reserved for capture groups; choose another name";
         return problem(&format!("{key}[{name}]"), text);
@@ -70,7 +70,10 @@ fn define(variables: &mut Variables, key: &str, name: &str) -> Judged {
     Ok(())
 }
 
-fn extraction_of(step: &TransactionStep, Extraction { name, source }: &Extraction) -> Judged {
+fn extraction_of(
+    step: &TransactionStep,
+    Extraction { name, source }: &Extraction,
+) -> ValidationResult {
     let field = format!("extract[{name}]");
     if source.part != ResponsePart::Header {
         has_body(&step.request, &field)?;

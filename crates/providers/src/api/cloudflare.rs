@@ -27,9 +27,9 @@ use crate::records::{CLOUDFLARE_MIN_TTL, Change, Feature, Kind, Record};
 const PUBLIC: &str = "https://api.cloudflare.com/client/v4";
 const PER_PAGE: usize = 5000;
 /// The TTL that means "automatic". Proxied records have no other.
-const AUTOMATIC: u32 = 1;
+const AUTOMATIC_TTL: u32 = 1;
 /// The TTL that resolvers get for an automatic one.
-const AUTOMATIC_SECONDS: u32 = 300;
+const AUTOMATIC_TTL_SECONDS: u32 = 300;
 /// The longest that a write waits for the listing of its proxied names.
 const PROXY_LOOKUP_LIMIT: Duration = Duration::from_secs(3);
 /// The longest that it then waits for each batch of empty patches.
@@ -188,7 +188,7 @@ impl Listed {
             kind: Kind::named(&self.r#type),
             ttl: match self.ttl {
                 _ if self.proxied => 0,
-                AUTOMATIC => AUTOMATIC_SECONDS,
+                AUTOMATIC_TTL => AUTOMATIC_TTL_SECONDS,
                 ttl => ttl,
             },
             value: self.content,
@@ -260,7 +260,7 @@ impl Batch {
             change.before.clone().map(|it| (it.ttl, it.values)).unwrap_or_default();
         if let Some(after) = &mut change.after {
             let is_proxied = after.is_proxied;
-            let ttl = if is_proxied { AUTOMATIC } else { after.ttl };
+            let ttl = if is_proxied { AUTOMATIC_TTL } else { after.ttl };
             let kept: Vec<_> = after.values.keys().map(|value| old.remove(value)).collect();
             for ((value, id), kept) in after.values.iter_mut().zip(kept) {
                 let is_unchanged = kept.is_some() && old_ttl == ttl && !is_proxied;

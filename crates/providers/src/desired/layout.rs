@@ -10,7 +10,7 @@ use holdfast_ops::resource::{DnsProvider, DnsProviderType};
 use holdfast_types::DnsName;
 use holdfast_types::spec::Address;
 
-use super::Forms;
+use super::LayoutInputs;
 use super::routes::MAX_WEIGHTED_SETS;
 use crate::records::{Destination, Kind, RecordSet, Sets, Zone};
 
@@ -19,7 +19,7 @@ pub(crate) struct Layout<'a> {
     pub(crate) provider: &'a DnsProvider,
     pub(crate) zone: &'a Zone,
     pub(crate) name: &'a DnsName,
-    pub(crate) forms: &'a Forms,
+    pub(crate) forms: &'a LayoutInputs,
 }
 
 impl Layout<'_> {

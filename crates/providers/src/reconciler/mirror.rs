@@ -18,12 +18,12 @@ pub(super) struct Mirror {
     pub(super) last_scan: Option<CompletedScan>,
     scan: Option<Scan>,
     /// The names whose state does not follow from `last_scan`.
-    exceptions: BTreeMap<DnsName, Knowledge>,
+    exceptions: BTreeMap<DnsName, RecordFreshness>,
 }
 
 /// Whether the records at a name are known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Knowledge {
+pub(super) enum RecordFreshness {
     Current,
     Unread,
     /// Unread, and a lookup is of no use.
@@ -54,18 +54,22 @@ struct Scan {
 }
 
 impl Mirror {
-    pub(super) fn knowledge(&self, name: &DnsName) -> Knowledge {
-        let usual = if self.last_scan.is_some() { Knowledge::Current } else { Knowledge::Unread };
+    pub(super) fn knowledge(&self, name: &DnsName) -> RecordFreshness {
+        let usual = if self.last_scan.is_some() {
+            RecordFreshness::Current
+        } else {
+            RecordFreshness::Unread
+        };
         self.exceptions.get(name).copied().unwrap_or(usual)
     }
 
     pub(super) fn is_current(&self, name: &DnsName) -> bool {
-        self.knowledge(name) == Knowledge::Current
+        self.knowledge(name) == RecordFreshness::Current
     }
 
     /// Requires that a name is read again.
     pub(super) fn invalidate(&mut self, name: &DnsName) {
-        self.exceptions.insert(name.clone(), Knowledge::Unread);
+        self.exceptions.insert(name.clone(), RecordFreshness::Unread);
         if let Some(scan) = &mut self.scan {
             scan.invalidated.insert(name.clone());
         }
@@ -76,13 +80,13 @@ impl Mirror {
         if let Some(scan) = &mut self.scan {
             scan.newer.retain(|(other, _), _| other != name);
         }
-        self.exceptions.insert(name.clone(), Knowledge::NeedsScan);
+        self.exceptions.insert(name.clone(), RecordFreshness::NeedsScan);
     }
 
     /// Undoes [`Self::leave_to_scan`].
     pub(super) fn permit_lookup(&mut self, name: &DnsName) {
-        if self.knowledge(name) == Knowledge::NeedsScan {
-            self.exceptions.insert(name.clone(), Knowledge::Unread);
+        if self.knowledge(name) == RecordFreshness::NeedsScan {
+            self.exceptions.insert(name.clone(), RecordFreshness::Unread);
         }
     }
 
@@ -99,7 +103,7 @@ impl Mirror {
             let after = found.get(name, kind).cloned();
             self.apply(Change { name: name.clone(), kind, before: None, after });
         }
-        self.exceptions.insert(name.clone(), Knowledge::Current);
+        self.exceptions.insert(name.clone(), RecordFreshness::Current);
         if let Some(scan) = &mut self.scan {
             scan.invalidated.remove(name);
         }
@@ -176,7 +180,8 @@ impl Mirror {
         let Scan { mut zone, newer, invalidated, started_at, pages, .. } = scan;
         newer.into_values().for_each(|change| zone.apply(change));
         self.zone = zone;
-        self.exceptions = invalidated.into_iter().map(|name| (name, Knowledge::Unread)).collect();
+        self.exceptions =
+            invalidated.into_iter().map(|name| (name, RecordFreshness::Unread)).collect();
         self.last_scan = Some(CompletedScan { started_at, ended_at: Instant::now(), pages });
         Ok(true)
     }

@@ -25,32 +25,32 @@ const DECISION_PAUSE: Duration = Duration::from_secs(2);
 pub(super) struct Pace {
     gap: Duration,
     /// When the next request would be due if there had been no burst.
-    average_at: Instant,
+    due_without_burst_at: Instant,
     earliest: Instant,
 }
 
 impl Pace {
     pub(super) fn new(gap: Duration, now: Instant) -> Self {
-        Self { gap, average_at: now, earliest: now }
+        Self { gap, due_without_burst_at: now, earliest: now }
     }
 
     /// Returns the earliest time of a write or a lookup.
-    pub(super) fn urgent_at(&self) -> Instant {
+    pub(super) fn next_urgent_request_at(&self) -> Instant {
         self.with_burst(URGENT_BURST)
     }
 
     /// Returns the earliest time of background work.
-    pub(super) fn background_at(&self) -> Instant {
+    pub(super) fn next_background_request_at(&self) -> Instant {
         self.with_burst(BACKGROUND_BURST)
     }
 
     fn with_burst(&self, burst: u32) -> Instant {
-        let ahead = self.average_at.saturating_duration_since(self.earliest);
+        let ahead = self.due_without_burst_at.saturating_duration_since(self.earliest);
         self.earliest + ahead.saturating_sub(self.gap * burst)
     }
 
     pub(super) fn count_request(&mut self, now: Instant) {
-        self.average_at = self.average_at.max(now) + self.gap;
+        self.due_without_burst_at = self.due_without_burst_at.max(now) + self.gap;
         self.earliest = now + self.gap.min(BURST_GAP);
     }
 
@@ -64,9 +64,9 @@ impl Pace {
 
 /// The consecutive failures of one kind of request.
 #[derive(Default)]
-pub(super) struct Backoff(Option<Series>);
+pub(super) struct Backoff(Option<FailureSeries>);
 
-pub(super) struct Series {
+pub(super) struct FailureSeries {
     pub(super) since: Instant,
     pub(super) last: Failure,
     last_at: Instant,
@@ -88,7 +88,8 @@ impl Backoff {
         } else {
             exponential_delay(count.saturating_sub(QUICK_RETRIES)).min(MAX_OUTAGE_PAUSE)
         };
-        self.0 = Some(Series { since, last: failure, last_at: now, pause, count, rejections });
+        self.0 =
+            Some(FailureSeries { since, last: failure, last_at: now, pause, count, rejections });
     }
 
     pub(super) fn reset(&mut self) {
@@ -102,7 +103,7 @@ impl Backoff {
         }
     }
 
-    pub(super) fn series(&self) -> Option<&Series> {
+    pub(super) fn series(&self) -> Option<&FailureSeries> {
         self.0.as_ref()
     }
 

@@ -20,7 +20,7 @@ use crate::records::{Change, Record};
 
 /// Who has advanced the fence since it was last read or written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum AdvancedBy {
+enum FenceAdvancedBy {
     Nobody,
     UnconfirmedWrite,
     AnotherWriter,
@@ -148,7 +148,11 @@ impl Schedule<'_> {
         self.plan(name);
     }
 
-    pub(super) fn looked_up(&mut self, names: &[DnsName], result: Result<Found, Failure>) {
+    pub(super) fn record_lookup_result(
+        &mut self,
+        names: &[DnsName],
+        result: Result<Found, Failure>,
+    ) {
         let Some(first) = names.first() else { return };
         let name = Owner::marked_by(first).unwrap_or_else(|| first.clone());
         let found = match result {
@@ -166,7 +170,7 @@ impl Schedule<'_> {
         if name == self.owner.fence {
             let knew_names = self.fence.record.is_some() || self.mirror.last_scan.is_some();
             self.mirror.replace(&name, &found.records);
-            if self.compare_fence() == AdvancedBy::AnotherWriter {
+            if self.compare_fence() == FenceAdvancedBy::AnotherWriter {
                 self.mirror = Mirror::default();
                 self.mirror.replace(&name, &found.records);
                 if knew_names {
@@ -217,20 +221,20 @@ impl Schedule<'_> {
     }
 
     /// Compares the fence that was just read with the expected one.
-    fn compare_fence(&mut self) -> AdvancedBy {
+    fn compare_fence(&mut self) -> FenceAdvancedBy {
         self.fence.may_have_advanced = false;
         let found = self.owner.fence_in(&self.mirror.zone);
         let values: Vec<_> = found.into_iter().flat_map(|set| set.values.keys()).collect();
         let expected = self.fence.record.iter().flat_map(|set| set.values.keys());
         if expected.eq(values.iter().copied()) {
-            return AdvancedBy::Nobody;
+            return FenceAdvancedBy::Nobody;
         }
         let is_own = matches!(values[..], [value] if self.fence.unconfirmed_values.contains(value));
         let names = std::mem::take(&mut self.fence.unconfirmed_names);
         self.suspects = None;
         self.reset_fence(is_own);
         if !is_own {
-            return AdvancedBy::AnotherWriter;
+            return FenceAdvancedBy::AnotherWriter;
         }
         for (name, failure) in &names {
             self.progress.insert(name.clone(), Progress::Moved);
@@ -238,7 +242,7 @@ impl Schedule<'_> {
             // This ends once the name is found in sync. Otherwise it prevents a write loop.
             self.back_off_name(name, failure);
         }
-        AdvancedBy::UnconfirmedWrite
+        FenceAdvancedBy::UnconfirmedWrite
     }
 
     /// Continues from the fence in the mirror, whose value has changed.
@@ -247,7 +251,7 @@ impl Schedule<'_> {
         self.fence = Fence { record, is_held, ..Fence::default() };
         if is_held {
             self.writes.reset();
-            if std::mem::take(&mut self.is_scan_torn) {
+            if std::mem::take(&mut self.may_scan_be_inconsistent) {
                 self.scan_at = Instant::now();
             }
         }
@@ -292,14 +296,14 @@ impl Schedule<'_> {
         self.pages.reset();
         self.lookups.reset();
         let advanced_by = self.mirror.is_current(&self.owner.fence).then(|| self.compare_fence());
-        self.is_scan_torn = advanced_by == Some(AdvancedBy::AnotherWriter);
-        if self.is_scan_torn {
+        self.may_scan_be_inconsistent = advanced_by == Some(FenceAdvancedBy::AnotherWriter);
+        if self.may_scan_be_inconsistent {
             self.estimate_progress();
         }
         self.fence.needs_test = true;
         self.permissions.start_round();
         for name in self.plan_all() {
-            if advanced_by == Some(AdvancedBy::Nobody) {
+            if advanced_by == Some(FenceAdvancedBy::Nobody) {
                 self.drift += 1;
                 tracing::warn!(%name, "records at a DNS provider were changed outside Holdfast");
             }

@@ -18,7 +18,7 @@ use holdfast_types::shared_map::SharedMap;
 use tokio::time::Instant;
 
 use super::backlog::{Entry, Progress, with_marker};
-use super::mirror::{Knowledge, Mirror};
+use super::mirror::{Mirror, RecordFreshness};
 use super::pace::{Backoff, Pace};
 use super::permissions::Permissions;
 use crate::api::{Cursor, Failure, Limits, listing_order};
@@ -32,11 +32,11 @@ const MAX_SCAN_AGE: Duration = Duration::from_secs(60);
 /// Time after which a new name shares a batch with failovers, whose write it could spoil.
 const CLAIM_DELAY: Duration = Duration::from_secs(10);
 /// Most successful requests that go before a page that is due.
-const MAX_OVERTAKES: u32 = 4;
+const MAX_REQUESTS_BEFORE_PAGE: u32 = 4;
 /// Number of consecutive failures after which another approach is tried.
 pub(super) const ATTEMPTS: u32 = 3;
 /// So many of the most urgent names are looked up, even if a scan might be faster.
-const ALWAYS_LOOKED_UP: usize = 2;
+const MIN_URGENT_LOOKUPS: usize = 2;
 /// Most lookups that go before a scan whose remaining length is unknown.
 const MAX_SPECULATIVE_LOOKUPS: usize = 16;
 /// Most lookups for one tier while other tiers wait for the scan.
@@ -95,7 +95,7 @@ pub(super) struct Schedule<'a> {
     pub(super) suspects: Option<(Vec<DnsName>, Failure)>,
     pub(super) scan_at: Instant,
     /// `true` if another leader may have written between the pages of the last scan.
-    pub(super) is_scan_torn: bool,
+    pub(super) may_scan_be_inconsistent: bool,
     /// Number of successful requests since the last page was requested.
     pub(super) overtakes: u32,
     pub(super) drift: u64,
@@ -123,7 +123,7 @@ impl<'a> Schedule<'a> {
             proxied: BTreeMap::new(),
             suspects: None,
             scan_at: now,
-            is_scan_torn: false,
+            may_scan_be_inconsistent: false,
             overtakes: 0,
             drift: 0,
             pace: Pace::new(limits.gap, now),
@@ -136,8 +136,8 @@ impl<'a> Schedule<'a> {
 
     /// Returns the next step. `is_idle` says that no background request is in progress.
     pub(super) fn next(&mut self, now: Instant, is_idle: bool) -> Step {
-        if now < self.pace.urgent_at() {
-            return Step::Wait(self.pace.urgent_at());
+        if now < self.pace.next_urgent_request_at() {
+            return Step::Wait(self.pace.next_urgent_request_at());
         }
         let Some(request) = self.choose(now, is_idle) else {
             return Step::Wait(self.next_event(now));
@@ -149,15 +149,16 @@ impl<'a> Schedule<'a> {
     fn choose(&mut self, now: Instant, is_idle: bool) -> Option<Step> {
         let lookup = self.next_lookup(now);
         let is_page_due = is_idle && self.is_page_due(now, lookup.is_some());
-        let is_reading_failovers = lookup.as_ref().is_some_and(|name| self.outruns_scan(name));
+        let is_reading_failovers =
+            lookup.as_ref().is_some_and(|name| self.is_lookup_faster_than_scan(name));
         if !is_page_due || is_reading_failovers {
             self.overtakes = 0;
         }
-        if self.overtakes < MAX_OVERTAKES {
+        if self.overtakes < MAX_REQUESTS_BEFORE_PAGE {
             if let Some(request) = self.urgent_request(now, lookup) {
                 return Some(request);
             }
-            if now < self.pace.background_at() {
+            if now < self.pace.next_background_request_at() {
                 return None;
             }
         }
@@ -185,7 +186,7 @@ impl<'a> Schedule<'a> {
         let backoffs = self.entries.values().map(|entry| &entry.failures).chain(requests);
         backoffs
             .filter_map(Backoff::retry_at)
-            .chain([self.scan_at, self.pace.background_at()])
+            .chain([self.scan_at, self.pace.next_background_request_at()])
             .chain(self.mirror.page_requested_at().map(|at| at + STALLED_AFTER))
             .filter(|at| *at > now)
             .fold(now + self.spec.scan_interval(), Instant::min)
@@ -213,10 +214,10 @@ impl<'a> Schedule<'a> {
     fn next_lookup(&self, now: Instant) -> Option<DnsName> {
         match self.mirror.knowledge(&self.owner.fence) {
             _ if self.spec.dry_run => return None,
-            Knowledge::Unread => return Some(self.owner.fence.clone()),
-            Knowledge::Current if self.fence.record.is_some() => {}
+            RecordFreshness::Unread => return Some(self.owner.fence.clone()),
+            RecordFreshness::Current if self.fence.record.is_some() => {}
             // Without a fence, every name is new and needs the scan.
-            Knowledge::Current | Knowledge::NeedsScan => return None,
+            RecordFreshness::Current | RecordFreshness::NeedsScan => return None,
         }
         let waiting = self.entries.iter().filter(|(name, entry)| self.awaits_lookup(name, entry));
         let waiting: Vec<_> = waiting.map(|(name, it)| ((it.progress, it.tier), name)).collect();
@@ -228,21 +229,21 @@ impl<'a> Schedule<'a> {
             waiting.iter().filter(|((progress, _), _)| *progress == urgency.0).count();
         let pages = self.pages_left(now);
         let cost = self.limits.lookups_per_name;
-        let is_faster = self.outruns_scan(name)
+        let is_faster = self.is_lookup_faster_than_scan(name)
             || in_all_tiers * cost <= pages
             || most_urgent * cost <= pages.min(MAX_TIER_LOOKUPS);
-        (most_urgent <= ALWAYS_LOOKED_UP || is_faster).then(|| name.clone())
+        (most_urgent <= MIN_URGENT_LOOKUPS || is_faster).then(|| name.clone())
     }
 
     pub(super) fn awaits_lookup(&self, name: &DnsName, entry: &Entry) -> bool {
         entry.is_unread()
             && entry.progress != Progress::Delivered
-            && self.mirror.knowledge(name) != Knowledge::NeedsScan
+            && self.mirror.knowledge(name) != RecordFreshness::NeedsScan
     }
 
     /// Returns `true` for a failover whose lookup reads ahead. Such lookups, in listing order, are
     /// a scan that skips every page without a failover, so their number needs no limit.
-    fn outruns_scan(&self, name: &DnsName) -> bool {
+    fn is_lookup_faster_than_scan(&self, name: &DnsName) -> bool {
         self.limits.reads_ahead && self.progress.get(name) == Some(&Progress::Moved)
     }
 

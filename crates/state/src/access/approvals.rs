@@ -193,7 +193,7 @@ impl ApprovalRequest {
         actor: &Actor,
         rights: &'a Rights,
     ) -> Result<Option<&'a ResourceName>, Rejection> {
-        let problem = if !actor.is_in_person() {
+        let problem = if !actor.is_human_user() {
             format!(
                 "only a person can decide request {}, not a service account or a token",
                 self.id

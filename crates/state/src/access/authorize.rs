@@ -96,7 +96,7 @@ impl State {
         self.check_api_token(actor, command)?;
         let service_of = |id| Some(self.data.overrides.get(&id)?.service.clone());
         let Some(ask) = Ask::of(command, service_of) else { return Ok(None) };
-        let ask = self.refine_ask(actor, command, ask)?;
+        let ask = self.refine_required_permission(actor, command, ask)?;
         let binding = self.check_command(actor, &ask, command)?.cloned();
         let binding = self.may_run(actor, command)?.or(binding);
         let indirect = self.may_affect(actor, command)?;
@@ -149,7 +149,12 @@ impl State {
     }
 
     /// Returns the right that replaces the general one of a command, given its sender and the state.
-    fn refine_ask(&self, actor: &Actor, command: &Command, ask: Ask) -> Result<Ask, Rejection> {
+    fn refine_required_permission(
+        &self,
+        actor: &Actor,
+        command: &Command,
+        ask: Ask,
+    ) -> Result<Ask, Rejection> {
         let ask =
             self.ask_to_waive(command).or_else(|| self.ask_to_approve(command)).unwrap_or(ask);
         Ok(match command.change() {

@@ -161,7 +161,7 @@ impl State {
         one.issued_before =
             one.issued_before.map(|time| time.clamp(at.before(CLOCK_SKEW), at + CLOCK_SKEW));
         let credentials = self.credentials();
-        credentials.extend_to_copies(&mut one, at);
+        credentials.extend_to_renewed_certificates(&mut one, at);
         if let Some(known) = credentials.revoked.get(one.id()) {
             let adds_key = known.key.is_empty() && !one.key.is_empty();
             if known.until >= one.until && known.issued_before >= one.issued_before && !adds_key {

@@ -22,7 +22,7 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// Time before its expiry at which a certificate or token first alerts.
 pub(super) const FIRST_NOTICE: Duration = Duration::from_secs(30 * 86_400);
 /// Shortest lifetime of a certificate or token that alerts.
-const SHORTEST: Duration = Duration::from_secs(12 * 3600);
+const MIN_ALERTING_LIFETIME: Duration = Duration::from_secs(12 * 3600);
 /// Days before the expiry of a CA at which each severity starts.
 const CA_NOTICE_DAYS: [u32; 4] = [180, 90, 30, 7];
 
@@ -71,7 +71,7 @@ impl<'a> Schedule<'a> {
         };
         let lifetime = one.expires_at.since(one.issued_at);
         // Certificates that last hours belong to a session, or to an issuer that replaces them.
-        if lifetime < SHORTEST {
+        if lifetime < MIN_ALERTING_LIFETIME {
             return None;
         }
         Some(Self {
@@ -96,7 +96,7 @@ impl<'a> Schedule<'a> {
     fn from_token(token: &'a ApiToken) -> Option<Self> {
         let lifetime = token.expires_at.since(token.created_at);
         let is_workload = token.holder.kind == ActorKind::Workload;
-        (lifetime >= SHORTEST).then(|| Self {
+        (lifetime >= MIN_ALERTING_LIFETIME).then(|| Self {
             credential: Credential::Token(token),
             expires_at: token.expires_at,
             in_use_until: token.expires_at,

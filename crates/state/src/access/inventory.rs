@@ -19,7 +19,7 @@ use super::expiry::FIRST_NOTICE;
 use super::revocation_list::CertificateId;
 
 /// Time in which a client closes the connections of a certificate that it has replaced.
-const HANDOVER: Duration = Duration::from_secs(30);
+const CERTIFICATE_HANDOVER_TIME: Duration = Duration::from_secs(30);
 /// Interval at which the use of an older certificate is recorded.
 const RECORD_EVERY: Duration = Duration::from_secs(300);
 /// Time after its last recorded use at which an older certificate counts as replaced.
@@ -27,7 +27,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(900);
 /// Lifetime of a renewed certificate whose predecessor was cut short by its CA.
 const DEFAULT_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 /// Time for which an expired certificate stays in the inventory.
-const KEPT_FOR: Duration = Duration::from_secs(86_400);
+const EXPIRED_RETENTION: Duration = Duration::from_secs(86_400);
 
 /// A certificate that an agent or a client has used.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ impl KnownCertificate {
     /// Most certificates of one holder in the inventory.
     pub const MOST_OF_HOLDER: usize = 32;
     /// Longest text in any field, in bytes.
-    const LONGEST_TEXT: usize = 200;
+    const MAX_FIELD_BYTES: usize = 200;
 
     /// Returns the fields that a revocation can match.
     pub fn id(&self) -> CertificateId<'_> {
@@ -74,12 +74,12 @@ impl KnownCertificate {
 
     /// Returns the time at which it leaves the inventory.
     pub fn forgotten_at(&self) -> Timestamp {
-        self.expires_at.min(self.ca_expires_at) + KEPT_FOR
+        self.expires_at.min(self.ca_expires_at) + EXPIRED_RETENTION
     }
 
     /// Returns `true` if a use at this time affects an alert, given the holder's newest certificate.
     pub fn must_record_use(&self, used: Timestamp, newest: &Self) -> bool {
-        let replaced_at = newest.first_used + HANDOVER;
+        let replaced_at = newest.first_used + CERTIFICATE_HANDOVER_TIME;
         self.serial != newest.serial
             && used > replaced_at
             && used + FIRST_NOTICE >= self.expires_at.min(self.ca_expires_at)
@@ -90,7 +90,7 @@ impl KnownCertificate {
     pub(super) fn in_use_until(&self, newest: &Self) -> Timestamp {
         if self.serial == newest.serial {
             self.forgotten_at()
-        } else if self.last_used > newest.first_used + HANDOVER {
+        } else if self.last_used > newest.first_used + CERTIFICATE_HANDOVER_TIME {
             self.last_used + IDLE_AFTER
         } else {
             Timestamp(0)
@@ -99,7 +99,7 @@ impl KnownCertificate {
 
     fn is_bounded(&self) -> bool {
         let texts = [&self.serial, &self.key, &self.holder, &self.root, &self.ca];
-        texts.iter().all(|text| text.len() <= Self::LONGEST_TEXT)
+        texts.iter().all(|text| text.len() <= Self::MAX_FIELD_BYTES)
     }
 }
 
@@ -142,7 +142,7 @@ impl Credentials {
     /// Extends the revocation of a client's serial to the renewed copies of that certificate.
     ///
     /// An agent's is left as it is, because the sender has checked the quorum for that serial only.
-    pub fn extend_to_copies(&self, revocation: &mut Revocation, now: Timestamp) {
+    pub fn extend_to_renewed_certificates(&self, revocation: &mut Revocation, now: Timestamp) {
         let Some(known) = self.certificates.get(&revocation.serial) else { return };
         if revocation.key.is_empty() && !known.holder.starts_with("agent ") {
             let lifetime = known.expires_at.since(known.issued_at).max(DEFAULT_LIFETIME);

@@ -19,7 +19,7 @@ use crate::log::command::{Actor, Command, Rejection};
 use crate::resources::revision::Declaration;
 
 const WIDEN_ADMISSION_ACTION: &str = "widen or remove the `admit` of a pool";
-const OPEN_ZONE: &str = "allow updates or transfers of a zone";
+const OPEN_ZONE_ACTION: &str = "allow updates or transfers of a zone";
 
 impl Rights {
     /// Checks that a permission of the actor does not come from temporary grants alone.
@@ -72,8 +72,8 @@ impl State {
                 "open registration"
             }
             Command::ApplyTsigKey { .. } => "create or replace a TSIG key",
-            Command::ApplyZone { zone, .. } if self.opens_zone(zone) => OPEN_ZONE,
-            Command::PatchZone { patch, .. } if self.opens_zone(&patch.head) => OPEN_ZONE,
+            Command::ApplyZone { zone, .. } if self.opens_zone(zone) => OPEN_ZONE_ACTION,
+            Command::PatchZone { patch, .. } if self.opens_zone(&patch.head) => OPEN_ZONE_ACTION,
             _ => return Ok(()),
         };
         let Some(ask) = Ask::of(command, |_| None) else { return Ok(()) };

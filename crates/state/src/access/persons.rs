@@ -11,7 +11,7 @@ use holdfast_types::logic_version::ANOTHER_PERSON;
 use crate::log::command::{Actor, ActorKind, Rejection};
 
 /// Explains why a waiver in another name does not apply to the caller.
-pub const OWN_WAIVER: &str =
+pub const OWN_WAIVER_EXPLANATION: &str =
     "the waiver does not apply, because its approver has a name like yours or created your token";
 
 /// How a logic version tells persons apart.
@@ -40,8 +40,8 @@ impl PersonRule {
     }
 
     /// Checks that an actor can be a second person at all. Errors: it is a workload or a token.
-    pub(crate) fn check_in_person(self, actor: &Actor, action: &str) -> Result<(), Rejection> {
-        if !self.is_shared || actor.is_in_person() {
+    pub(crate) fn require_human_user(self, actor: &Actor, action: &str) -> Result<(), Rejection> {
+        if !self.is_shared || actor.is_human_user() {
             return Ok(());
         }
         Err(Rejection::Denied {
@@ -69,7 +69,7 @@ impl PersonRule {
 
 impl Actor {
     /// Returns `true` for a user with a certificate or a login, as opposed to an API token.
-    pub fn is_in_person(&self) -> bool {
+    pub fn is_human_user(&self) -> bool {
         self.kind == ActorKind::Person && self.token.is_none()
     }
 }

@@ -198,7 +198,7 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         Some(F::ObjectiveUnmeasured) => format!("SLO {part} of {service} is receiving no data"),
         Some(F::ObserverSilent) => format!("agent {subject} is not reporting"),
         Some(F::OverrideEnds) => format!("override {part} of {service} expires soon"),
-        Some(F::OverrideUnmet) => what_is_unmet(view, key, service),
+        Some(F::OverrideUnmet) => describe_unmet_overrides(view, key, service),
         Some(F::PanicThreshold) => {
             "panic threshold reached: failed endpoints are no longer removed from DNS".into()
         }
@@ -466,7 +466,7 @@ fn overrides_for_alert(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
 }
 
 /// Says which overrides of a service are unmet, and why.
-fn what_is_unmet(view: &View, key: &AlertKey, service: &str) -> String {
+fn describe_unmet_overrides(view: &View, key: &AlertKey, service: &str) -> String {
     let status = key.service().and_then(|id| view.services.get(&id));
     let unmet = overrides_for_alert(view, key).into_iter().filter_map(|it| {
         let OverrideState::Unmet(why) = it.state else { return None };

@@ -143,7 +143,7 @@ pub fn describe(selection: &Selection) -> String {
 
 /// Describes a selection by the present orders and verdicts, which say more than its stored basis.
 fn describe_present(status: &ServiceStatus, records: &[Intent], selection: &Selection) -> String {
-    match overrides::although_drained(status, records, selection) {
+    match overrides::why_drained_endpoints_serve(status, records, selection) {
         Some(basis) => describe_with(selection, basis),
         None if status.lacks_primary() => describe_with(selection, ", because there is no primary"),
         None if outlasts_outage(selection, &status.endpoints) => {
@@ -226,7 +226,7 @@ fn step_reason(
         ),
         Step::Pool { pool, priority, up, held, out, min_up, standing } => {
             let on_standby = || roles::stands_by(status, pool).then(|| "on standby".into());
-            let is = overrides::takes_out(status, records, pool)
+            let is = overrides::describe_excluding_override(status, records, pool)
                 .or_else(on_standby)
                 .filter(|_| *standing == Standing::Down)
                 .unwrap_or_else(|| standing.label().into());

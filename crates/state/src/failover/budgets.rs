@@ -16,7 +16,7 @@ use holdfast_types::time::Timestamp;
 use crate::{ServiceState, State};
 
 /// Time after a failure during which part of a budget is reserved: the default probe interval.
-const RESERVATION: Duration = Duration::from_secs(10);
+const RESERVATION_PERIOD: Duration = Duration::from_secs(10);
 /// Time after which a service that left its turn to others tries again.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -94,13 +94,14 @@ impl State {
         // A failback comes after the failovers of all tiers.
         let tier = if failed_at.is_some() { service.tier() } else { u8::MAX };
         let waiting = self.index.tiers.waiting_above(tier, budget);
-        let reserved = match failed_at.map(|at| at + RESERVATION.min(self.data.settings.window)) {
-            Some(until) if self.data.at < until => {
-                let may_fail = self.index.tiers.above(tier).min(size / 2);
-                ReservedBudget { amount: waiting.max(may_fail), until }
-            }
-            _ => ReservedBudget { amount: waiting, until: self.data.at + RETRY },
-        };
+        let reserved =
+            match failed_at.map(|at| at + RESERVATION_PERIOD.min(self.data.settings.window)) {
+                Some(until) if self.data.at < until => {
+                    let may_fail = self.index.tiers.above(tier).min(size / 2);
+                    ReservedBudget { amount: waiting.max(may_fail), until }
+                }
+                _ => ReservedBudget { amount: waiting, until: self.data.at + RETRY },
+            };
         (reserved.amount > 0).then_some(reserved)
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct DecisionContext<'a> {
 }
 
 /// A decision, with what it was made from.
-pub(super) struct Decided {
+pub(super) struct DecisionWithInputs {
     pub(super) decision: Decision,
     pub(super) health: Health,
     /// The override records of the decision before.
@@ -41,7 +41,7 @@ impl State {
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
         occasion: &DecisionContext<'_>,
-    ) -> Option<Decided> {
+    ) -> Option<DecisionWithInputs> {
         let now = self.data.at;
         let service = self.data.services.get(id)?;
         let allows_cname = service.allows_cname(&self.data);
@@ -86,7 +86,7 @@ impl State {
                 .chain(service.evacuation_retry(now))
                 .chain(report_expiry)
                 .min();
-            Decided { decision, health, former_records }
+            DecisionWithInputs { decision, health, former_records }
         })
     }
 }
@@ -145,7 +145,7 @@ impl ServiceState {
     }
 
     /// Makes a pool home at an operator's request, which no gate holds.
-    pub(crate) fn make_home(&mut self, pool: &PoolName) {
+    pub(crate) fn set_home_pool(&mut self, pool: &PoolName) {
         self.admit_healthy(pool);
         self.automatic.active = Some(pool.clone());
     }

@@ -20,7 +20,7 @@ use holdfast_types::logic_version::{
 use holdfast_types::spec::{AddressFamily, AllDown, Settings};
 use holdfast_types::time::Timestamp;
 
-use super::decide::{Decided, DecisionContext};
+use super::decide::{DecisionContext, DecisionWithInputs};
 use super::frozen_selector::note_departures;
 use super::reroutes::RerouteContext;
 use super::writers::Proposal;
@@ -93,7 +93,9 @@ impl State {
             true => self.run_pipeline(work, id, &occasion),
             false => self.run_frozen_selector(id, &occasion, &covered),
         };
-        let Some(Decided { mut decision, health, former_records }) = decided else { return };
+        let Some(DecisionWithInputs { mut decision, health, former_records }) = decided else {
+            return;
+        };
         decision.recheck = [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
         self.follow_writer(work, id, &Proposal { footings: &health, is_approved }, &mut decision);
         // New names are a new answer too, with an epoch of its own.

@@ -17,7 +17,7 @@ use holdfast_types::logic_version::{
 use holdfast_types::spec::{Endpoint, EndpointIndex, Policy, Pool, Service};
 use holdfast_types::time::Timestamp;
 
-use super::decide::{Decided, DecisionContext, Health};
+use super::decide::{DecisionContext, DecisionWithInputs, Health};
 use crate::pipeline::Touch;
 use crate::resources::maintenance::Covered;
 use crate::{ServiceState, State};
@@ -28,7 +28,7 @@ impl State {
         id: &ServiceId,
         occasion: &DecisionContext<'_>,
         covered: &Covered,
-    ) -> Option<Decided> {
+    ) -> Option<DecisionWithInputs> {
         let at = self.data.at;
         let version = self.data.logic_version;
         let orders: Vec<Override> = self.orders_of(id).cloned().collect();
@@ -79,7 +79,7 @@ impl State {
                     ..service.guide(version)
                 },
             });
-            Decided {
+            DecisionWithInputs {
                 decision: service.with_role_cause(decision),
                 health,
                 former_records: Vec::new(),

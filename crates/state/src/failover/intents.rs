@@ -84,7 +84,7 @@ impl State {
     /// A fault moves traffic only where a real failure would do so by itself.
     fn drill_intent(&self, service: &ServiceState) -> Option<Intent> {
         Intent::from_fault(&service.guidance, self.data.at)
-            .filter(|_| self.faults_move(&service.spec.id))
+            .filter(|_| self.would_fault_move_traffic(&service.spec.id))
     }
 
     /// Returns what the open maintenance windows ask of a service.

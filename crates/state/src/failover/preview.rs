@@ -85,7 +85,7 @@ impl State {
         let state = self.data.services.get(service).ok_or_else(|| not_found("service", service))?;
         let (dns, is_exclusive) = (&state.spec.dns, state.spec.is_exclusive());
         let change_at = |name: &DnsName| -> Result<Option<AnswerChange>, Rejection> {
-            let mut data = self.all_about(service)?;
+            let mut data = self.snapshot_for_service(service)?;
             if is_exclusive
                 && *name == dns.name
                 && let Some(mut copy) = data.services.get(service).cloned()
@@ -126,7 +126,7 @@ impl State {
             reason: "a preview".into(),
             overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
         };
-        let entry = Entry { command, ..self.trial_entry() };
+        let entry = Entry { command, ..self.preview_log_entry() };
         // Only the stages that decide answers run, so offline overrides survive a bug in monitoring.
         let mut work = ApplyContext::new(self.data.index + 1, &entry);
         *alone.data.unindexed().index = work.index;
@@ -137,7 +137,7 @@ impl State {
     }
 
     /// Returns an entry for a change that is only tried on a copy.
-    pub(super) fn trial_entry(&self) -> Entry {
+    pub(super) fn preview_log_entry(&self) -> Entry {
         Entry {
             at: self.data.at,
             request_id: None,
@@ -148,12 +148,12 @@ impl State {
     }
 
     /// Changes a copy of a service's data, and decides for it. Errors: the change is refused.
-    pub(crate) fn decide_after(
+    pub(crate) fn preview_decision_after(
         &mut self,
         id: &ServiceId,
         change: impl FnOnce(&mut Self, &mut ApplyContext<'_>) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
-        let entry = self.trial_entry();
+        let entry = self.preview_log_entry();
         let mut work = ApplyContext::new(self.data.index + 1, &entry);
         *self.data.unindexed().index = work.index;
         change(self, &mut work)?;
@@ -163,7 +163,7 @@ impl State {
     }
 
     /// Returns the data that decides for a service. Errors: there is no such service.
-    pub(crate) fn all_about(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
+    pub(crate) fn snapshot_for_service(&self, id: &ServiceId) -> Result<Snapshot, Rejection> {
         let data = &*self.data;
         let mut service = data.services.get(id).ok_or_else(|| not_found("service", id))?.clone();
         // People ask where the answer ends up, and not for the withdrawal on the way.

@@ -44,7 +44,7 @@ impl State {
                 next_step: "bring a majority of the agents back, or go on with one survivor: `holdfast cluster recover`".into(),
             });
         }
-        let mut data = self.all_about(id)?;
+        let mut data = self.snapshot_for_service(id)?;
         // The group will end the override that an earlier offline order became.
         if let Some(adopted) = self.offline_mark(id).adopted {
             data.overrides.remove(&adopted);

@@ -160,12 +160,12 @@ impl State {
             self.check_room_for_override()?;
         }
 
-        let mut copy = Self::restore(self.all_about(id)?);
+        let mut copy = Self::restore(self.snapshot_for_service(id)?);
         let before = copy.view();
-        copy.decide_after(id, |copy, work| {
+        copy.preview_decision_after(id, |copy, work| {
             // The copy has no writer, so it shows where a switchover ends.
             if let Some(pool) = edits.target.as_ref().filter(|_| service.spec.is_exclusive()) {
-                copy.change_service(id, |service, _| service.make_home(pool));
+                copy.change_service(id, |service, _| service.set_home_pool(pool));
             }
             copy.make_edits(work, request, &TrafficEdits { switchover: None, ..edits.clone() })
         })?;
@@ -203,11 +203,11 @@ impl State {
         edits: &TrafficEdits,
     ) -> Result<(), Rejection> {
         let id = request.service;
-        let mut data = self.all_about(id)?;
+        let mut data = self.snapshot_for_service(id)?;
         data.services.insert(id.clone(), Arc::new(self.service(id)?.clone()));
         data.resources = self.data.resources.clone();
         data.runs = self.data.runs.clone();
-        let entry = self.trial_entry();
+        let entry = self.preview_log_entry();
         let mut work = ApplyContext::new(self.data.index, &entry);
         Self::restore(data).make_edits(&mut work, request, edits)
     }
@@ -289,8 +289,9 @@ impl State {
         let records = &service.guidance.intents;
         let can_serve = |it: &Served| {
             let pool = service.pool_named(&it.pool);
-            pool.is_some_and(|pool| self.sure_verdict(service, pool, &it.endpoint) == Verdict::Up)
-                && avoidance(records, &it.pool, &it.endpoint).is_none()
+            pool.is_some_and(|pool| {
+                self.forced_or_fresh_verdict(service, pool, &it.endpoint) == Verdict::Up
+            }) && avoidance(records, &it.pool, &it.endpoint).is_none()
         };
         let answer = &service.selection;
         if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {

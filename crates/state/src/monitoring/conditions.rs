@@ -446,7 +446,7 @@ impl OfService<'_> {
     }
 
     /// Returns `true` for an observed service that has never been up, such as a trial import.
-    fn is_untried(&self) -> bool {
+    fn is_observed_and_never_up(&self) -> bool {
         let states = || self.service.endpoints.values();
         self.service.spec.failover.mode == Mode::Observe
             && states().any(|state| state.expected_down)
@@ -477,7 +477,7 @@ impl OfService<'_> {
                 | AlertFamily::OverrideEnds
         );
         let mut severity = family.severity(spec.dns.tier);
-        if follows && (!self.above.is_empty() || self.is_untried()) {
+        if follows && (!self.above.is_empty() || self.is_observed_and_never_up()) {
             severity = severity.min(Severity::Warning);
         }
         let labels = spec.context.metadata.labels().chain(labels).chain(more.iter().copied());

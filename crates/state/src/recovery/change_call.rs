@@ -16,7 +16,7 @@ use crate::recovery::hook_call::{
     Call, CallChange, CallId, CallOwner, CallPhase, CallResult, CallSide, CallStatus, HookCalls,
     HookTest, NewCall, PING, QUERY, only_reads,
 };
-use crate::recovery::hook_dispatch::{MOST_CLAIMS, REPORT_WITHIN};
+use crate::recovery::hook_dispatch::{MAX_CLAIMS, REPORT_WITHIN};
 use crate::validate::not_found;
 
 impl Call {
@@ -72,7 +72,7 @@ impl State {
         let has = |claim: u32| call.phase == phase && call.claims == claim;
         // A restarted guard replaces its own claim.
         let is_free = call.phase == CallPhase::Waiting
-            || call.phase == CallPhase::AtGuard && call.claims < MOST_CLAIMS;
+            || call.phase == CallPhase::AtGuard && call.claims < MAX_CLAIMS;
         let is_next = |claim: u32| is_free && call.claims.checked_add(1) == Some(claim);
         let lease_end = call.lease.map(|lease| self.data.at + for_certain(lease));
         // Only a claim with both a deadline and a lease is renewable.

@@ -314,7 +314,7 @@ impl State {
         let back = former_home.clone().filter(has_returned);
         self.change_service(id, |service, _| {
             if let Some(pool) = &back {
-                service.make_home(pool);
+                service.set_home_pool(pool);
             }
             // A new service has no home yet.
             let first = service.spec.pools.iter().min_by_key(|pool| pool.priority);

@@ -38,11 +38,11 @@ pub(super) const REPORT_WITHIN: Duration = Duration::from_secs(2);
 /// Shortest time for which a call waits for a claim.
 const SHORTEST_WAIT: Duration = Duration::from_secs(10);
 /// Shortest time for which a renewable claim lasts.
-const SHORTEST_LEASE: Duration = Duration::from_secs(5);
+const MIN_CLAIM_LEASE: Duration = Duration::from_secs(5);
 /// Pause after the first failure, which doubles with each, and the longest pause.
 const RESTS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 /// Most claims of a call, with those that were released.
-pub(super) const MOST_CLAIMS: u32 = 30;
+pub(super) const MAX_CLAIMS: u32 = 30;
 
 impl ApplyContext<'_> {
     /// Takes the calls of an owner that ended in this entry.
@@ -123,7 +123,7 @@ impl State {
         }
         let is_switchover = hook == HookType::Command && matches!(call.owner, CallOwner::Writer(_));
         if is_switchover || call.guard.is_some() {
-            call.lease = Some(rules.lease.max(SHORTEST_LEASE));
+            call.lease = Some(rules.lease.max(MIN_CLAIM_LEASE));
         }
     }
 
@@ -218,10 +218,10 @@ impl State {
 
     /// Takes a claim back, which costs the call no attempt.
     pub(super) fn release_call(&mut self, work: &mut ApplyContext<'_>, call: Call) {
-        if call.claims < MOST_CLAIMS {
+        if call.claims < MAX_CLAIMS {
             return self.offer_call(call);
         }
-        let why = format!("agents claimed it {MOST_CLAIMS} times, and lost it again");
+        let why = format!("agents claimed it {MAX_CLAIMS} times, and lost it again");
         self.end_call(work, &call, CallResult::new(CallStatus::Failed, &why));
     }
 

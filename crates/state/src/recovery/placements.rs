@@ -129,7 +129,7 @@ impl State {
         if let Some(until) = self.paused_until(id) {
             return Err(Unplaceable::Paused(until));
         }
-        if self.faults_move(id) && !self.has_spare(id, &fault.endpoints) {
+        if self.would_fault_move_traffic(id) && !self.has_spare(id, &fault.endpoints) {
             return impossible(format!("service {id} has no other pool that is up"));
         }
         self.ask_rules(id, Shift::Drain(&fault.endpoints), &[]).map_err(Unplaceable::Rule)?;
@@ -175,7 +175,7 @@ impl State {
             "its lease ended"
         } else if self.paused_until(id).is_some() {
             "a pause began"
-        } else if self.faults_move(id) && !self.has_spare(id, &fault.endpoints) {
+        } else if self.would_fault_move_traffic(id) && !self.has_spare(id, &fault.endpoints) {
             "no other pool is up"
         } else {
             return;
@@ -187,7 +187,7 @@ impl State {
     }
 
     /// Returns `true` if a real failure would move the answer by itself, so a fault does too.
-    pub(crate) fn faults_move(&self, id: &ServiceId) -> bool {
+    pub(crate) fn would_fault_move_traffic(&self, id: &ServiceId) -> bool {
         self.data.services.get(id).is_some_and(|it| it.moves_by_itself(self.leader_of_moves(id)))
     }
 
@@ -242,7 +242,7 @@ impl State {
             hit.any(|one| service.hosts.has(&one.address, family)) && are_all_held(&answers)
         };
         let is_up = |pool: &Pool| suffice(pool, |one| is_left(pool, one));
-        self.faults_move(id)
+        self.would_fault_move_traffic(id)
             && (are_all_held(&is_up) || AddressFamily::ALL.into_iter().any(holds_family))
     }
 
@@ -386,7 +386,7 @@ impl ServiceState {
             }
             GuidanceChange::FailedBack { pool, .. } => {
                 guidance.evacuated_home = None;
-                self.make_home(pool);
+                self.set_home_pool(pool);
             }
             GuidanceChange::FaultInjected(fault) => guidance.fault = Some(Box::new(fault.clone())),
             GuidanceChange::FaultWithdrawn { .. } => guidance.fault = None,

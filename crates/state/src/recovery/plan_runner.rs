@@ -366,7 +366,10 @@ impl State {
             // What follows an undo relies on it.
             _ if record.undo => OnFailure::Ask,
             // A provider that still lags is no reason to undo the other services or to go on.
-            _ if is_late && run.heading.is_none() && left_behind::is_second_wait(run, place) => {
+            _ if is_late
+                && run.heading.is_none()
+                && left_behind::is_repeated_provider_wait(run, place) =>
+            {
                 OnFailure::Ask
             }
             _ if is_tried || run.heading.is_some() => OnFailure::Continue,

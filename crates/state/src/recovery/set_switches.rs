@@ -14,7 +14,7 @@ use crate::pipeline::ApplyContext;
 use crate::validate::not_found;
 
 /// Most switches in one command.
-const MOST_SWITCHES: usize = 32;
+const MAX_SWITCHES: usize = 32;
 
 /// Returns the switches in their new positions. Errors: there are none or too many, or one repeats.
 fn switches(
@@ -23,8 +23,8 @@ fn switches(
     reason: &str,
 ) -> Result<Vec<Resource>, Rejection> {
     let invalid = |problem| Err(Rejection::InvalidSpec(spec_error("switches", problem)));
-    if !(1..=MOST_SWITCHES).contains(&(on.len() + off.len())) {
-        return invalid(format!("name 1 to {MOST_SWITCHES} switches"));
+    if !(1..=MAX_SWITCHES).contains(&(on.len() + off.len())) {
+        return invalid(format!("name 1 to {MAX_SWITCHES} switches"));
     }
     let mut seen = BTreeSet::new();
     if let Some(name) = on.iter().chain(off).find(|name| !seen.insert(*name)) {

@@ -19,7 +19,7 @@ use holdfast_types::name::DnsName;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
-use crate::access::persons::OWN_WAIVER;
+use crate::access::persons::OWN_WAIVER_EXPLANATION;
 use crate::access::rbac::Ask;
 use crate::log::command::{Actor, ActorKind, Command, Rejection};
 use crate::regions::registry::ZoneMove;
@@ -85,15 +85,18 @@ impl State {
     ) -> Result<(), Rejection> {
         let version = self.data.logic_version;
         let needs_others = version >= EARLY_WARNINGS;
-        let is_usable = |waiver: &Waiver| !needs_others || self.is_by_other(waiver, actor);
-        let refuses = |freeze: &Freeze| freeze.refuses_with(&labels, risk, self.data.at, is_usable);
+        let is_usable =
+            |waiver: &Waiver| !needs_others || self.is_waived_by_other_person(waiver, actor);
+        let refuses = |freeze: &Freeze| {
+            freeze.refuses_with_waiver_filter(&labels, risk, self.data.at, is_usable)
+        };
         let refusing = freezes.iter().copied().find(|(_, freeze, _)| refuses(freeze));
         let Some((name, freeze, until)) = refusing else { return Ok(()) };
         let Freeze { reason, ask, .. } = freeze;
         let mut problem =
             format!("freeze {name} refuses this change of {key} until {until}: {reason}");
         if version >= ANOTHER_PERSON && !freeze.refuses(&labels, risk, self.data.at, &actor.name) {
-            problem = format!("{problem}; {OWN_WAIVER}");
+            problem = format!("{problem}; {OWN_WAIVER_EXPLANATION}");
         }
         let next_step = match needs_others {
             true => {
@@ -104,7 +107,7 @@ impl State {
         Err(Rejection::Frozen { problem, next_step })
     }
 
-    fn is_by_other(&self, waiver: &Waiver, actor: &Actor) -> bool {
+    fn is_waived_by_other_person(&self, waiver: &Waiver, actor: &Actor) -> bool {
         !self.index.rights.persons().is_behind(&waiver.approved_by, actor)
     }
 
@@ -135,7 +138,7 @@ impl State {
         }
         let ask = Ask::new(Verb::Approve, ResourceKind::Freeze.noun(), &resource.name);
         self.index.rights.check(actor, &ask)?;
-        self.index.rights.persons().check_in_person(actor, "waive a freeze")?;
+        self.index.rights.persons().require_human_user(actor, "waive a freeze")?;
         let other = waivers.find(|waiver| waiver.approved_by != actor.name);
         let Some(Waiver { approved_by, .. }) = other else { return Ok(()) };
         let problem =
@@ -167,10 +170,11 @@ impl State {
         if all.is_empty() {
             all.push(Labels::default());
         }
-        let is_usable = |waiver: &Waiver| self.is_by_other(waiver, by);
+        let is_usable = |waiver: &Waiver| self.is_waived_by_other_person(waiver, by);
         let refuses = |freeze: &Freeze| {
-            all.iter()
-                .any(|labels| freeze.refuses_with(labels, Risk::High, self.data.at, is_usable))
+            all.iter().any(|labels| {
+                freeze.refuses_with_waiver_filter(labels, Risk::High, self.data.at, is_usable)
+            })
         };
         self.freezes().find(|(_, freeze, _)| refuses(freeze)).map(|(name, ..)| name)
     }

@@ -153,7 +153,7 @@ impl State {
 
     /// Marks the services with endpoints that these windows cover, so that they are decided again.
     fn touch_covered(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
-        self.touch_failing(work, names);
+        self.mark_failing_services(work, names);
         let windows = names.iter().filter_map(|name| self.index.windows.steering(name));
         let windows: Vec<_> = windows.collect();
         if windows.is_empty() {
@@ -168,7 +168,7 @@ impl State {
     }
 
     /// Marks the services whose failures these windows begin or cease to explain.
-    fn touch_failing(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
+    fn mark_failing_services(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
         if self.data.logic_version < EXPECTED_DOWNTIME {
             return;
         }

@@ -106,7 +106,7 @@ impl State {
         match self.can_delegate(zone) {
             true => {
                 self.check_decides(&zone.name)?;
-                self.check_beside_subzones(zone)?;
+                self.check_subzone_conflicts(zone)?;
             }
             false => self.check_declares(&zone.name)?,
         }

@@ -68,7 +68,7 @@ impl State {
     }
 
     /// Checks that a subzone hides no record of a declaration, and that none hides a subzone.
-    pub(super) fn check_beside_subzones(&self, zone: &Zone) -> Result<(), Rejection> {
+    pub(super) fn check_subzone_conflicts(&self, zone: &Zone) -> Result<(), Rejection> {
         // Validation allows only DS and glue records at a declared delegation.
         for apex in self.subzones(zone).filter(|apex| !declares_cut(zone, apex)) {
             let conflicts = |record: &&Record| {
@@ -95,7 +95,11 @@ impl State {
     }
 
     /// Checks that a parent has nothing at or below the apex of a subzone.
-    pub(crate) fn check_vacant(&self, parent: &Zone, apex: &DnsName) -> Result<(), Rejection> {
+    pub(crate) fn check_subzone_apex_unused(
+        &self,
+        parent: &Zone,
+        apex: &DnsName,
+    ) -> Result<(), Rejection> {
         self.check_unfrozen(&parent.name)?;
         if let Some(name) = self.owned_names_within(parent, apex).next() {
             let parent = &parent.name;
@@ -117,7 +121,7 @@ impl State {
                 parent.name
             ));
         }
-        self.check_vacant(parent, &zone.name).map_err(|refusal| refusal.to_string())
+        self.check_subzone_apex_unused(parent, &zone.name).map_err(|refusal| refusal.to_string())
     }
 }
 

@@ -24,7 +24,7 @@ pub struct Shape {
 }
 
 /// First place of unlisted variants, which only the same program can read again.
-pub(super) const LOOSE: u32 = 1 << 16;
+pub(super) const FIRST_UNLISTED_INDEX: u32 = 1 << 16;
 
 impl Part {
     /// Returns `true` if a logic version has the part.

@@ -13,7 +13,7 @@ use serde::de::value::U64Deserializer;
 use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::lookup::{LOOSE, Part, shape_of};
+use super::lookup::{FIRST_UNLISTED_INDEX, Part, shape_of};
 use super::same_name;
 
 /// Names of a type's parts in the source.
@@ -62,7 +62,7 @@ impl<'de> Reader<'de> {
                 Some(tag)
             }
             Some(variant) => names.iter().position(|name| *name == variant.name),
-            None => tag.checked_sub(LOOSE as usize),
+            None => tag.checked_sub(FIRST_UNLISTED_INDEX as usize),
         };
         Ok((index.ok_or(Error::DeserializeBadEnum)?, variant.map(|variant| variant.parts)))
     }

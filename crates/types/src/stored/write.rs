@@ -9,7 +9,7 @@ use serde::ser::{
 };
 use serde::{Serialize, Serializer};
 
-use super::lookup::{LOOSE, Part, Shape, shape_of};
+use super::lookup::{FIRST_UNLISTED_INDEX, Part, Shape, shape_of};
 use super::{Context, Emptiness, Pass, same_name, version_of_empty};
 use crate::logic_version::BINARY_LABELS;
 use crate::name::UNUSUAL;
@@ -33,7 +33,7 @@ impl<'c, S> Writer<'c, S> {
         let Some((listed, part)) = listed else {
             self.context.unlisted.set(Some((of, name)));
             self.context.beyond.set(true);
-            return (LOOSE + place, None);
+            return (FIRST_UNLISTED_INDEX + place, None);
         };
         if part.is_known_to(self.context.version) {
             self.context.holds(part.since);

@@ -13,7 +13,7 @@ use super::CertificateFacts;
 use crate::pb::v1 as pb;
 
 /// Most certificates of a chain that are kept.
-pub(super) const LONGEST_CHAIN: usize = 8;
+pub(super) const MAX_CHAIN_LENGTH: usize = 8;
 
 /// A certificate that was presented.
 #[derive(Debug, Clone)]

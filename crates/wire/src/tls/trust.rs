@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
 
-use super::seen::{LONGEST_CHAIN, Seen};
+use super::seen::{MAX_CHAIN_LENGTH, Seen};
 use super::{CertificateFacts, TlsMaterial};
 
 /// Time in which a connection that is no longer trusted can still hear why.
@@ -72,7 +72,7 @@ impl<IO> Secured<IO> {
         };
         let at = UnixTime::now();
         let intermediates = chain[1..].iter().filter_map(|der| CertificateFacts::of(der));
-        let presented = std::iter::once(facts.clone()).chain(intermediates).take(LONGEST_CHAIN);
+        let presented = std::iter::once(facts.clone()).chain(intermediates).take(MAX_CHAIN_LENGTH);
         let is_revoked = trust.borrow().revoked.covers(facts.id());
         let token = match is_revoked {
             true => None,

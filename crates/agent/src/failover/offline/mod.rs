@@ -78,7 +78,7 @@ pub(crate) struct Offline {
     /// Whether the agent runs, so that it may write.
     is_open: AtomicBool,
     /// Held while orders are laid, so that an older set never follows a newer one.
-    laying: parking_lot::Mutex<()>,
+    overlay_update_lock: parking_lot::Mutex<()>,
     /// Refusals without a record that the book does not count yet.
     dropped: AtomicU64,
     /// The group whose orders these are.
@@ -120,7 +120,7 @@ impl Offline {
             }),
             pen: Arc::default(),
             is_open: AtomicBool::new(false),
-            laying: parking_lot::Mutex::default(),
+            overlay_update_lock: parking_lot::Mutex::default(),
             dropped: AtomicU64::new(0),
             scope: GroupScope::current(),
         });
@@ -164,7 +164,7 @@ impl Offline {
 
     /// Has DNS answer by the orders in force.
     fn lay(&self) {
-        let _alone = self.laying.lock();
+        let _alone = self.overlay_update_lock.lock();
         let kept = self.kept();
         let bearings = self.bearings(&kept);
         let in_force = || kept.book.held.values().filter(|hold| hold.in_force(&bearings).is_ok());

@@ -40,7 +40,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::table::{Beat, HeartbeatStatus, Table, describe_agent, forgiving, is_recent};
+use self::table::{Beat, HeartbeatStatus, Table, describe_agent, is_recent, with_stall_detection};
 use self::watch::{Watch, Watched};
 use super::receiver::ReportReceiver;
 use crate::context::peers::Peers;
@@ -264,7 +264,7 @@ impl Heartbeats {
             let targets: BTreeSet<&Target> = watched.iter().map(|one| &one.target).collect();
             let now = Instant::now();
             table.follow(&targets, now);
-            table.forgive(now);
+            table.compensate_for_stall(now);
             table.is_recovered = is_recent(self.group.generation(), self.group.time());
             for one in &watched {
                 if let Some(expires_at) = one.expires_at {
@@ -313,7 +313,7 @@ impl Heartbeats {
         if !beats.is_empty() {
             let command = Command::RecordHeartbeats { term, beats };
             let proposal = self.group.propose(None, Actor::system(), command);
-            if let Err(error) = forgiving(&self.table, proposal).await {
+            if let Err(error) = with_stall_detection(&self.table, proposal).await {
                 tracing::debug!(%error, "heartbeats could not be recorded; retrying");
             }
         }

@@ -24,10 +24,10 @@ const MOST_LISTED: usize = 20;
 const SHOWN_ELSEWHERE: [&str; 5] = ["alertname", "namespace", "region", "service", "severity"];
 
 /// Reason of the end of an alert that fires, and that another group or route has.
-const TOLD_ELSEWHERE: &str =
+const REROUTED_REASON: &str =
     "the alert routes have changed, so this alert is now part of another notification";
 /// Reason of the end of an alert that fires, and that no route has.
-const TOLD_NOWHERE: &str = "the alert routes have changed, and none matches this alert: no \
+const UNROUTED_REASON: &str = "the alert routes have changed, and none matches this alert: no \
     further notifications will be sent";
 
 /// An alert that a notification mentions.
@@ -267,8 +267,8 @@ impl<'a> Mentioned<'a> {
             way.receiver.iter().chain(later).any(|receiver| *receiver == self.to.receiver)
         });
         match (groups.is_empty(), is_named) {
-            (true, _) => Some(TOLD_NOWHERE),
-            (false, false) => Some(TOLD_ELSEWHERE),
+            (true, _) => Some(UNROUTED_REASON),
+            (false, false) => Some(REROUTED_REASON),
             // It has begun again, and the next notification says so.
             (false, true) => None,
         }
@@ -465,7 +465,7 @@ mod tests {
         let alerts = [(key, alert(Severity::Error, 10, "eu"))].into();
         let up = written(&[], &["a"], alerts);
         let told = (up.status, up.still_fires, up.reason.as_str());
-        assert_eq!(told, (NotificationStatus::Resolved, true, TOLD_NOWHERE));
+        assert_eq!(told, (NotificationStatus::Resolved, true, UNROUTED_REASON));
         assert_eq!(up.alert.as_deref(), Some("ServiceDown/a"));
     }
 
@@ -483,8 +483,8 @@ mod tests {
         let dropped = Destination { receiver: name("boss"), ..present.clone() };
         let view = View { alerts, resources, ..View::default() };
         for (to, fires, expected) in [
-            (&destination("chat", "eu"), false, Some(TOLD_ELSEWHERE)),
-            (&dropped, false, Some(TOLD_ELSEWHERE)),
+            (&destination("chat", "eu"), false, Some(REROUTED_REASON)),
+            (&dropped, false, Some(REROUTED_REASON)),
             (&present, false, None),
             (&destination("chat", "eu"), true, None),
         ] {

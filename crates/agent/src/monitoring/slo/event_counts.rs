@@ -18,8 +18,9 @@ use holdfast_ops::slo::{EventCount, SliceCount};
 use holdfast_types::Timestamp;
 use holdfast_types::time::millis;
 
-const NO_TOTAL: &str = "the query total returns no series; correct the query, or check the scrapes";
-const NO_GOOD: &str = "the query good returns no series, but the query total does; correct the \
+const EMPTY_TOTAL_QUERY_ERROR: &str =
+    "the query total returns no series; correct the query, or check the scrapes";
+const EMPTY_GOOD_QUERY_ERROR: &str = "the query good returns no series, but the query total does; correct the \
     query, or add `or vector(0)` if no event was good";
 
 /// How long a slice without data is queried again: the time for which remote write resends samples.
@@ -110,13 +111,14 @@ pub(super) async fn count(
         known_since = lately.values.keys().next().copied().or(known_since);
     }
     let events = |span: (Timestamp, Timestamp)| -> Result<EventCount, String> {
-        let total = reading("total", &total, span, source.counter)?.ok_or(NO_TOTAL)?;
+        let total =
+            reading("total", &total, span, source.counter)?.ok_or(EMPTY_TOTAL_QUERY_ERROR)?;
         if total == 0 {
             return Ok(EventCount::default());
         }
         let is_known = !is_good || known_since.is_some_and(|known| known <= span.1);
         let part = reading(key, &part, span, source.counter)?.or(is_known.then_some(0));
-        let part = part.ok_or(NO_GOOD)?.min(total);
+        let part = part.ok_or(EMPTY_GOOD_QUERY_ERROR)?.min(total);
         Ok(EventCount { bad: if is_good { total - part } else { part }, total })
     };
     let mut counted = Counted::default();

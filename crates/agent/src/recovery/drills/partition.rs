@@ -27,7 +27,7 @@ const RENEW_EVERY: Duration = Duration::from_millis(250);
 /// Time in which another agent has to answer.
 const PATIENCE: Duration = Duration::from_secs(1);
 /// What an agent says of itself while it is cut off.
-const WHY: &str = "a drill has isolated this agent from its peers";
+const ISOLATION_REASON: &str = "a drill has isolated this agent from its peers";
 
 /// Answer of another agent about a run, as one byte.
 const UNSURE: u8 = 0;
@@ -68,13 +68,17 @@ impl DrillPartition {
     /// Checks that a message may come in. Errors: the agent is cut off.
     pub(crate) fn admit(&self, message: &Message) -> Result<(), PeerRefusal> {
         match self.stops(message) {
-            true => Err(PeerRefusal::new(RefusalReason::StartingUp, WHY)),
+            true => Err(PeerRefusal::new(RefusalReason::StartingUp, ISOLATION_REASON)),
             false => Ok(()),
         }
     }
 
     fn let_out(&self, message: &Message) -> Result<(), WireError> {
-        if self.stops(message) { Err(WireError::NotConnected(WHY.to_owned())) } else { Ok(()) }
+        if self.stops(message) {
+            Err(WireError::NotConnected(ISOLATION_REASON.to_owned()))
+        } else {
+            Ok(())
+        }
     }
 }
 

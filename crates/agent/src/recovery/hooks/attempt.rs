@@ -34,7 +34,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// report, so an attempt has ended before its claim does.
 const CLAIM_WITHIN: Duration = Duration::from_secs(1);
 /// Time for which an agent whose checks of a server fail leaves its calls to the other agents.
-const DEFER: Duration = Duration::from_millis(500);
+const CLAIM_DELAY_WHEN_DOWN: Duration = Duration::from_millis(500);
 
 /// An agent, with all that it needs to call hooks.
 pub(super) struct HookRunner {
@@ -53,7 +53,7 @@ impl HookRunner {
     /// Claims a call that waits in this view, makes one attempt, and reports it.
     pub(super) async fn attempt(&self, view: Arc<View>, call: &Call) {
         if call.lease.is_some() && self.sees_subject_down(&view, call) {
-            sleep(DEFER).await;
+            sleep(CLAIM_DELAY_WHEN_DOWN).await;
         }
         let (claim, asked) = (call.claims.saturating_add(1), Instant::now());
         let change = match call.lease {

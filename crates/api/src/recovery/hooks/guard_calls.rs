@@ -27,9 +27,9 @@ use crate::server::refusal::Refusal;
 use crate::server::services::{named, service_id};
 
 /// Time after which a watch ends.
-const WATCH_FOR: Duration = Duration::from_secs(1);
+const WATCH_DURATION: Duration = Duration::from_secs(1);
 /// Most calls that one guard runs at once.
-const MOST_CALLS: usize = 32;
+const MAX_CONCURRENT_CALLS: usize = 32;
 
 pub(super) type Changes = BoxStream<'static, Result<pb::WatchGuardCallsResponse, Status>>;
 
@@ -52,7 +52,7 @@ pub(super) async fn watch(
         service,
         endpoint,
         views: context.deps.agreement.view(),
-        until: Instant::now() + WATCH_FOR,
+        until: Instant::now() + WATCH_DURATION,
         sent: None,
     };
     let changes = unfold(watch, |mut watch| async move {
@@ -89,7 +89,7 @@ impl Watch {
             .open
             .values()
             .filter(|call| call.is_for_guard(&self.service, &self.endpoint))
-            .take(MOST_CALLS)
+            .take(MAX_CONCURRENT_CALLS)
             .filter(|call| call.phase != CallPhase::Resting)
             .map(|call| describe(&view, call))
             .collect()

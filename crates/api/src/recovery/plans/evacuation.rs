@@ -31,11 +31,11 @@ use crate::server::refusal::Refusal;
 use crate::server::services::named;
 
 /// How long a response waits for the later waves, so that it can say what stays.
-const WAVES_WITHIN: Duration = Duration::from_secs(1);
+const LATER_WAVES_TIMEOUT: Duration = Duration::from_secs(1);
 /// Largest result of one group.
 const MAX_RESULT_BYTES: usize = 64 << 20;
 /// The error detail by which a group says that the request does not concern it.
-const UNAFFECTED: &str = "unaffected";
+const UNAFFECTED_DETAIL: &str = "unaffected";
 
 type EvacuateCall = Call<pb::EvacuateRegionRequest>;
 
@@ -97,14 +97,14 @@ async fn start(
     let id = RunId(result.stored().0);
     let mut views = context.deps.agreement.view();
     let ended = views.wait_for(|view| view.runs.get(&id).is_some_and(|run| !run.is_open()));
-    drop(timeout_at(deadline.min(Instant::now() + WAVES_WITHIN), ended).await);
+    drop(timeout_at(deadline.min(Instant::now() + LATER_WAVES_TIMEOUT), ended).await);
     let view = call.caller.state_in(context.latest()).await;
     let now = context.deps.agreement.time();
     let run = view.runs.get(&id).map(|run| responses::whole(&view, run, now));
     Ok((result.index, pb::GroupEvacuation { run_id: Some(id.0), run, ..Default::default() }))
 }
 
-/// Adds [`UNAFFECTED`] to the refusal of a run that has nothing to do in this group.
+/// Adds [`UNAFFECTED_DETAIL`] to the refusal of a run that has nothing to do in this group.
 async fn mark_if_unaffected(
     context: &Context,
     call: &EvacuateCall,
@@ -121,7 +121,7 @@ async fn mark_if_unaffected(
     if view.ok().is_none_or(|view| is_affected(&view, region, is_return)) {
         return status;
     }
-    info.metadata.insert(UNAFFECTED.to_owned(), "true".to_owned());
+    info.metadata.insert(UNAFFECTED_DETAIL.to_owned(), "true".to_owned());
     let details = ErrorDetails::with_error_info(info.reason, info.domain, info.metadata);
     Status::with_error_details(status.code(), status.message(), details)
 }
@@ -179,7 +179,7 @@ async fn in_group(
 fn result_from_refusal(status: &Status) -> pb::GroupEvacuation {
     let info = status.get_details_error_info();
     let (reason, mut details) = info.map(|info| (info.reason, info.metadata)).unwrap_or_default();
-    if details.contains_key(UNAFFECTED) {
+    if details.contains_key(UNAFFECTED_DETAIL) {
         return pb::GroupEvacuation { unaffected: true, ..Default::default() };
     }
     let error = pb::GroupError {

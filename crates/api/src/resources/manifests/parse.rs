@@ -22,7 +22,7 @@ use crate::server::services::count;
 const MAX_NAMED: usize = 8;
 
 /// Keeps parsing to one core.
-static PARSER: Mutex<()> = Mutex::const_new(());
+static PARSER_LOCK: Mutex<()> = Mutex::const_new(());
 
 pub(super) struct Parsed {
     /// In the order in which they are applied.
@@ -35,7 +35,7 @@ pub(super) async fn parse(
     request: &pb::ApplyManifestsRequest,
     upload: Option<Upload>,
 ) -> Result<Parsed, Vec<pb::ManifestError>> {
-    let turn = PARSER.lock().await;
+    let turn = PARSER_LOCK.lock().await;
     let (documents, empty) = with_empty_keys(|| match request.declarations.is_empty() {
         true => from_text(request),
         false => from_declarations(&request.declarations)
@@ -47,7 +47,7 @@ pub(super) async fn parse(
     if let Some(mut upload) = upload {
         let refused = |problem: String| vec![invalid("declarations", &problem)];
         while let Some(batch) = upload.next_batch().await.map_err(refused)? {
-            let _turn = PARSER.lock().await;
+            let _turn = PARSER_LOCK.lock().await;
             let batch = from_declarations(&batch).map_err(refused)?;
             errors.extend(pattern_cost_error(&batch));
             documents.extend(batch);

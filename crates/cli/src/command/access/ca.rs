@@ -188,7 +188,7 @@ fn issue(args: IssueArgs, endpoints: &[String]) -> Result<Page, Failure> {
     let temporary = !is_agent && args.days.is_some() && !args.auto_renew;
     let issued = Terms::days(args.days.unwrap_or(DAYS))
         .map(|terms| Terms { temporary, ..terms })
-        .and_then(|terms| authority.issue_on(&subject, clock::now(), terms))
+        .and_then(|terms| authority.issue_with_terms(&subject, clock::now(), terms))
         .map_err(|error| Failure::error(error.to_string()))?;
     let out = args.out.unwrap_or_else(|| args.dir.clone());
     let (cert, key) =

@@ -13,7 +13,7 @@ use crate::failure::Failure;
 use crate::progress::Progress;
 
 /// Levels of directories that are searched, which also ends a cycle of links.
-const DEEPEST: usize = 8;
+const MAX_SEARCH_DEPTH: usize = 8;
 
 /// A verified series, with the state of its newest file.
 pub(crate) struct Backup {
@@ -39,7 +39,7 @@ pub(crate) fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut all = Vec::new();
     for path in paths {
         let listed = path.metadata().and_then(|found| match found.is_dir() {
-            true => files_below(path, DEEPEST),
+            true => files_below(path, MAX_SEARCH_DEPTH),
             false => Ok(vec![path.clone()]),
         });
         all.extend(listed.map_err(|error| {

@@ -180,7 +180,9 @@ fn certificate_cell(expires_at_ms: Option<u64>, now: u64) -> Cell {
 
 fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings = Vec::new();
-    warnings.extend(rivals::conflict(survey).map(|text| format!("{text}; {}", rivals::ADVICE)));
+    warnings.extend(
+        rivals::conflict(survey).map(|text| format!("{text}; {}", rivals::RIVAL_CLUSTERS_ADVICE)),
+    );
     if let Some((text, next)) = dismissal(&survey.cluster) {
         warnings.push(format!("{text}; {next}"));
     } else if !survey.cluster.quorum {

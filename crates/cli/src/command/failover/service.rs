@@ -306,7 +306,7 @@ fn get_page(answer: &pb::GetServiceResponse) -> Page {
     Page::new(json::of(answer))
         .text(head + &writer.unwrap_or_default() + &objectives(&spec))
         .warnings(blocked)
-        .warnings(apply::too_slow(&spec.id, &entry.recovery_shortfall))
+        .warnings(apply::missed_rto_warning(&spec.id, &entry.recovery_shortfall))
         .table(endpoint_table(&spec, &status))
         .table(check_table(&spec))
 }

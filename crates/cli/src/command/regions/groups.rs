@@ -23,7 +23,7 @@ use crate::session::{Outcome, Session};
 use crate::survey::leader_view;
 
 /// The time in which a group has to elect a leader, and to take its region's agents in.
-pub(super) const FORMING: Duration = Duration::from_secs(60);
+pub(super) const GROUP_FORMATION_TIMEOUT: Duration = Duration::from_secs(60);
 /// With fewer voters, a group ends with the loss of one.
 const ENOUGH_VOTERS: usize = 3;
 
@@ -106,7 +106,7 @@ pub(super) async fn add(name: &RegionName, zone: Option<&DnsName>, session: &Ses
     let seen = formed(&client, &register, region).await?;
     let page = match zone {
         Some(zone) => {
-            let next = own_zone::give(&client, &register, name, zone).await?;
+            let next = own_zone::assign_to_group(&client, &register, name, zone).await?;
             formed_page(region, &seen, Some(&next))
         }
         None => {
@@ -138,7 +138,7 @@ pub(super) async fn formed(
 ) -> Result<pb::GetClusterResponse, Failure> {
     let mut wanted = register::names(&register.members_of(region));
     wanted.sort_unstable();
-    let mut polling = Polling::within(FORMING);
+    let mut polling = Polling::within(GROUP_FORMATION_TIMEOUT);
     loop {
         let lack = match register.leader_view(client, region).await {
             None => "none of its agents responds".to_owned(),
@@ -175,7 +175,7 @@ pub(super) async fn await_member(
         |one: &&pb::Member| one.roles.is_empty() || one.roles.iter().any(|role| role == "voter");
     let votes =
         RegionGroup::votes_among(register.members_of(region).into_iter().filter(may_vote).count());
-    let mut polling = Polling::within(FORMING);
+    let mut polling = Polling::within(GROUP_FORMATION_TIMEOUT);
     while !polling.is_over() {
         let seen = register.leader_view(client, region).await.filter(|seen| seen.quorum)?;
         let own = seen.members.iter().find(|one| one.name == name);

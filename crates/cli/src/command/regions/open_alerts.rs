@@ -29,10 +29,11 @@ pub(super) async fn warn(group: &Client) {
 async fn collect(group: &Client, open: &mut Vec<String>) -> Result<(), Failure> {
     let consistency: i32 = pb::Consistency::Stale.into();
     let message = pb::ListAlertsRequest { consistency, ended: true, ..Default::default() };
-    let listed = rpc!(group.call_harmless("list alerts"), alerts.list_alerts(message)).await?;
+    let listed = rpc!(group.call_idempotent("list alerts"), alerts.list_alerts(message)).await?;
     for alert in listed.alerts {
         let message = pb::GetAlertRequest { consistency, key: alert.key.clone(), group: 0 };
-        let answer = rpc!(group.call_harmless("read an alert"), alerts.get_alert(message)).await?;
+        let answer =
+            rpc!(group.call_idempotent("read an alert"), alerts.get_alert(message)).await?;
         if !answer.told.is_empty() {
             open.push(alert.key);
         }

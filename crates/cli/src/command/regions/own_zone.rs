@@ -42,11 +42,11 @@ pub(super) async fn check(
     let message =
         pb::TransferZoneRequest { zone: zone.to_string(), dry_run: true, ..Default::default() };
     let what = format!("assign zone {zone} to region {region}");
-    rpc!(client.call_harmless(&what), regions.transfer_zone(message)).await.map(drop)
+    rpc!(client.call_idempotent(&what), regions.transfer_zone(message)).await.map(drop)
 }
 
 /// Moves the zone to the group, and creates it unless it exists. Returns the user's next step.
-pub(super) async fn give(
+pub(super) async fn assign_to_group(
     client: &Client,
     register: &Register,
     region: &RegionName,
@@ -55,7 +55,7 @@ pub(super) async fn give(
     // A new group declines zones until it has raised its version.
     let is_ready =
         |seen: pb::GetClusterResponse| seen.logic_version >= register.cluster.logic_version;
-    let mut polling = Polling::within(super::groups::FORMING);
+    let mut polling = Polling::within(super::groups::GROUP_FORMATION_TIMEOUT);
     while !register.leader_view(client, region.as_str()).await.is_some_and(is_ready) {
         if polling.is_over() {
             let problem = format!(

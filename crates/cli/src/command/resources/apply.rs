@@ -11,7 +11,7 @@ use std::path::PathBuf;
 
 use holdfast_apply::{Condition, Options, apply_one, apply_zone};
 pub(crate) use holdfast_apply::{client_for, name_of, region_with, sorted, would_change};
-pub(crate) use holdfast_manifest::lints::too_slow;
+pub(crate) use holdfast_manifest::lints::missed_rto_warning;
 use holdfast_types::logic_version::RESILIENCE_TARGETS;
 use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;

@@ -13,9 +13,9 @@ use crate::prober::ProbeSpec;
 use crate::shared_results::{SharedResult, SharedResults};
 
 /// Most positions that are recorded within `max_lag`. Twice as many are kept.
-const MARKS_PER_LIMIT: u32 = 16;
+const POSITIONS_PER_MAX_LAG: u32 = 16;
 /// Time without progress after which waiting commits count as hanging.
-const STALL: Duration = Duration::from_secs(5);
+const COMMIT_STALL_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// A place in a replication log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,14 +47,14 @@ impl Progress {
         history.lock().await.get_or_insert_default().lag(position, at)
     }
 
-    /// Records that commits wait. Returns `true` if they did so [`STALL`] ago, and the counter has not changed since.
+    /// Records that commits wait. Returns `true` if they did so [`COMMIT_STALL_THRESHOLD`] ago, and the counter has not changed since.
     pub(super) async fn has_stalled(&self, spec: &ProbeSpec, counter: u64) -> bool {
         let server = (spec.endpoint.probed(), &spec.check.kind);
         let entry = self.waits.entry(stored::encode(&server, LOGIC_VERSION));
         let mut wait = entry.lock().await;
         wait.take_if(|(last, _)| *last != counter);
         let (_, since) = wait.get_or_insert((counter, Instant::now()));
-        since.elapsed() >= STALL
+        since.elapsed() >= COMMIT_STALL_THRESHOLD
     }
 
     /// Histories are kept by service, because a restored copy of a database has the original's identifier.
@@ -72,11 +72,11 @@ impl History {
     fn record(&mut self, position: Position, now: Instant, max_lag: Duration) {
         // After a restore or a failover with data loss, no standby will reach the later positions.
         self.0.retain(|(earlier, _)| *earlier <= position);
-        let spacing = max_lag / MARKS_PER_LIMIT;
+        let spacing = max_lag / POSITIONS_PER_MAX_LAG;
         if self.0.back().is_none_or(|(last, seen)| *last < position && now >= *seen + spacing) {
             self.0.push_back((position, now));
         }
-        if self.0.len() > 2 * MARKS_PER_LIMIT as usize {
+        if self.0.len() > 2 * POSITIONS_PER_MAX_LAG as usize {
             self.0.pop_front();
         }
     }

@@ -23,7 +23,7 @@ use crate::prober::ProbeContext;
 use crate::trace::{Awaited, Trace};
 
 /// Factor by which the window grows.
-const GROWTH: usize = 4;
+const WINDOW_GROWTH_FACTOR: usize = 4;
 
 /// Receives the name and value of each extraction, even if an assertion fails: a cleanup needs them.
 pub(crate) type Store<'a> = &'a mut (dyn FnMut(&mut Trace, String, String) + Send);
@@ -32,7 +32,7 @@ pub(crate) type Store<'a> = &'a mut (dyn FnMut(&mut Trace, String, String) + Sen
 pub(super) fn discard(_: &mut Trace, _: String, _: String) {}
 
 /// What one window of a body shows.
-struct Examined {
+struct BodyWindowResult {
     outcome: Step,
     /// `true` if a larger window may turn an abstention into a result.
     needs_more: bool,
@@ -40,7 +40,7 @@ struct Examined {
     notes: Trace,
 }
 
-impl Examined {
+impl BodyWindowResult {
     /// Stores the values. Returns `true` if the outcome is final, and then keeps the notes too.
     fn report(&mut self, trace: &mut Trace, store: Store<'_>, is_at_limit: bool) -> bool {
         for (name, value) in std::mem::take(&mut self.values) {
@@ -74,10 +74,10 @@ pub(super) async fn check(
     }
     let mut reserved = Reservation::new(&net.bodies, &course.spec.target.service);
     reserved.grow(answer.rest.as_ref().map_or(0, |rest| rest.read_ahead()))?;
-    let wanted = deciding_text(check, &answer).filter(|_| extractions.is_empty());
+    let wanted = text_that_passes_check(check, &answer).filter(|_| extractions.is_empty());
     let mut buffer = Buffer { answer, reserved };
     loop {
-        window = window.saturating_mul(GROWTH).min(limit);
+        window = window.saturating_mul(WINDOW_GROWTH_FACTOR).min(limit);
         buffer.fill(trace, window, wanted).await?;
 
         trace.begin_search();
@@ -104,7 +104,7 @@ pub(super) async fn check(
 }
 
 /// Returns the text whose arrival passes the check, even if a stream pauses after it.
-fn deciding_text<'a>(check: &'a HttpCheck, answer: &Answer) -> Option<&'a [u8]> {
+fn text_that_passes_check<'a>(check: &'a HttpCheck, answer: &Answer) -> Option<&'a [u8]> {
     let Some(BodyExpectation::Contains(text)) = &check.expect_body else { return None };
     let decides = check.assertions.is_empty() && !answer.headers.contains_key(CONTENT_ENCODING);
     decides.then_some(text.as_bytes())
@@ -118,7 +118,7 @@ fn examine(
     patterns: &Patterns,
     now: Timestamp,
     mut notes: Trace,
-) -> Examined {
+) -> BodyWindowResult {
     let response = Response::new(answer, window, patterns, now);
     let mut outcome = match &check.expect_body {
         Some(expected) => response.check_body(&mut notes, expected),
@@ -137,7 +137,7 @@ fn examine(
         }
     }
     let needs_more = matches!(outcome, Err(Stop::Abstain(_))) && response.is_truncated();
-    Examined { outcome, needs_more, values, notes }
+    BodyWindowResult { outcome, needs_more, values, notes }
 }
 
 /// A response with the budget that its body takes.

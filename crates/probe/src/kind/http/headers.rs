@@ -10,7 +10,7 @@ use crate::setting_error::SettingError;
 const DEFAULTS: [(&str, &str); 2] = [("User-Agent", "holdfast-probe"), ("Accept", "*/*")];
 
 /// The headers that follow a redirect to another origin. Any other may hold a credential.
-const HARMLESS: [&str; 11] = [
+const CROSS_ORIGIN_HEADERS: [&str; 11] = [
     "Accept",
     "Accept-Charset",
     "Accept-Encoding",
@@ -75,8 +75,9 @@ impl Headers {
     }
 
     /// Returns the headers that another origin may see.
-    pub(super) fn harmless(&self) -> Self {
-        let is_harmless = |name: &str| HARMLESS.iter().any(|it| it.eq_ignore_ascii_case(name));
+    pub(super) fn for_other_origin(&self) -> Self {
+        let is_harmless =
+            |name: &str| CROSS_ORIGIN_HEADERS.iter().any(|it| it.eq_ignore_ascii_case(name));
         Self(self.0.iter().filter(|(name, _)| is_harmless(name)).cloned().collect())
     }
 

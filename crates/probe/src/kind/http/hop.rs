@@ -218,7 +218,7 @@ impl Hop {
             let tls = first.tls.clone().map(|tls| TlsOptions { server_name: None, ..tls });
             (tls, first.headers.clone())
         } else {
-            (secure.then(|| self.options_elsewhere()), first.headers.harmless())
+            (secure.then(|| self.options_elsewhere()), first.headers.for_other_origin())
         };
         Ok(Self { host, port, tls, asked, method, path, authority, headers, is_first_server })
     }

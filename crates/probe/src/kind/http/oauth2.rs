@@ -153,7 +153,7 @@ async fn fetch(
         let request = UrlRequest { headers: &headers[..2], body: form.as_bytes(), ..request };
         answer = request.send(course).await;
     }
-    let answer = answer.map_err(|stop| stop.blaming(SERVER))?;
+    let answer = answer.map_err(|stop| stop.attribute_to_dependency(SERVER))?;
     let token = token_in(&answer, requested_at);
     let token = token.map_err(|why| dependency_failed(format!("{SERVER} {why}")))?;
     course.trace.note(|| "got a new OAuth2 token".to_owned());

@@ -81,18 +81,18 @@ impl<'a> Response<'a> {
     }
 
     /// Returns the body as text, and as it came if that differs: servers mislabel UTF-8.
-    fn forms(&self) -> Step<Vec<&[u8]>> {
+    fn decoded_and_raw_body(&self) -> Step<Vec<&[u8]>> {
         let raw: &[u8] = &self.body()?.bytes;
         Ok(self.converted().into_iter().chain([raw]).collect())
     }
 
     /// Abstains if the body is truncated, unless its beginning decides this comparison.
-    fn require_enough(&self, operator: AssertOperator, operand: &str) -> Step {
+    fn abstain_if_truncated(&self, operator: AssertOperator, operand: &str) -> Step {
         use AssertOperator::{Contains, Exists, Matches, NotContains, NotExists, NotMatches};
         if !self.is_truncated() {
             return Ok(());
         }
-        let mut forms = self.forms()?.into_iter();
+        let mut forms = self.decoded_and_raw_body()?.into_iter();
         let is_decided = match operator {
             Exists | NotExists => forms.any(|form| !form.is_empty()),
             Contains | NotContains => forms.any(|form| contains(form, operand.as_bytes())),
@@ -171,7 +171,7 @@ impl<'a> Response<'a> {
             BodyExpectation::Matches(pattern) => (AssertOperator::Matches, pattern),
             BodyExpectation::Pointer { equals, .. } => (AssertOperator::Equal, equals),
         };
-        self.require_enough(operator, operand)?;
+        self.abstain_if_truncated(operator, operand)?;
         let mut compare = |body: &[u8]| expect::body(trace, self.patterns, expected, body);
         let Err(mismatch) = compare(&self.body()?.bytes) else { return Ok(()) };
         compare(self.converted().ok_or(mismatch)?)
@@ -187,8 +187,8 @@ impl<'a> Response<'a> {
             let (values, value_type) = found.map_err(|why| violated(assertion, &why))?;
             return check_values(trace, self.patterns, assertion, &values, value_type);
         }
-        self.require_enough(operator, &assertion.value)?;
-        let forms = self.forms()?.into_iter();
+        self.abstain_if_truncated(operator, &assertion.value)?;
+        let forms = self.decoded_and_raw_body()?.into_iter();
         let forms: Vec<&[u8]> = match operator {
             Exists | NotExists => forms.filter(|body| !body.is_empty()).collect(),
             Equal | NotEqual => forms.map(<[u8]>::trim_ascii).collect(),
@@ -228,7 +228,7 @@ impl<'a> Response<'a> {
     /// Returns the group of a pattern's first match, or without a pattern the whole body.
     fn capture(&self, pattern: &str) -> Step<Option<&[u8]>> {
         let is_whole = !self.is_truncated();
-        let mut forms = self.forms()?.into_iter();
+        let mut forms = self.decoded_and_raw_body()?.into_iter();
         let found = if pattern.is_empty() {
             forms.next().filter(|_| is_whole).map(<[u8]>::trim_ascii)
         } else {

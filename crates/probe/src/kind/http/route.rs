@@ -152,8 +152,10 @@ pub(crate) async fn test_proxy(mut course: ProbeContext<'_>, url: &str) -> Step 
     hop.headers.insert("Max-Forwards", HeaderValue::from_static("0"));
     let request = hop.written().map_err(misconfigured)?;
     course.trace.depend_on(Some(PROXY));
-    let mut stream =
-        course.connect(&hop.host, hop.port).await.map_err(|stop| stop.blaming(PROXY))?;
+    let mut stream = course
+        .connect(&hop.host, hop.port)
+        .await
+        .map_err(|stop| stop.attribute_to_dependency(PROXY))?;
     if stream.write_all(&request).await.is_ok() {
         // A proxy that closes the connection is running too.
         drop(stream.read_u8().await);
@@ -162,7 +164,7 @@ pub(crate) async fn test_proxy(mut course: ProbeContext<'_>, url: &str) -> Step 
 }
 
 /// Checks the URL and the headers of a proxy. Errors: `field: reason`.
-pub(super) fn possible_proxy(proxy: &HttpProxy) -> Result<(Hop, Headers), SettingError> {
+pub(super) fn validate_proxy(proxy: &HttpProxy) -> Result<(Hop, Headers), SettingError> {
     let hop = Hop::of_url(&proxy.url, None).map_err(|why| SettingError::new("proxy.url", why))?;
     if hop.path != "/" {
         return Err(SettingError::new("proxy.url", "a proxy has no path; write http://HOST:PORT"));
@@ -186,14 +188,14 @@ async fn destination(course: &mut ProbeContext<'_>, hop: &Hop, usual_port: u16) 
 
 /// Connects to a proxy. Returns the headers for it too.
 async fn connect(course: &mut ProbeContext<'_>, proxy: &HttpProxy) -> Step<(TcpStream, Headers)> {
-    let (server, headers) = possible_proxy(proxy).map_err(misconfigured)?;
+    let (server, headers) = validate_proxy(proxy).map_err(misconfigured)?;
     let began = course.trace.elapsed();
     course.trace.depend_on(Some(PROXY));
     let stream = course.connect(&server.host, server.port).await;
     course.trace.depend_on(None);
     course.trace.discount_since(began);
     course.trace.set_proxy(&proxy.url);
-    Ok((stream.map_err(|stop| stop.blaming(PROXY))?, headers))
+    Ok((stream.map_err(|stop| stop.attribute_to_dependency(PROXY))?, headers))
 }
 
 /// Sends a request in absolute form (RFC 9112, 3.2.2).
@@ -215,7 +217,7 @@ async fn forward(
         Ok((answer, _)) => Ok(answer),
         // A working proxy responds even if the endpoint does not.
         Err(Stop::Fail(why)) if why.phase == Phase::FirstByte => {
-            Err(Stop::Fail(why).blaming(PROXY))
+            Err(Stop::Fail(why).attribute_to_dependency(PROXY))
         }
         Err(stop) => Err(stop),
     }
@@ -245,8 +247,8 @@ async fn tunnel(course: &mut ProbeContext<'_>, proxy: &HttpProxy, hop: &Hop) -> 
     };
     course.trace.wait_for(format!("connecting to {target} through the proxy"));
     let sent = stream.write_all(&request.written().map_err(misconfigured)?).await;
-    sent.map_err(|error| broken(Phase::Connect, &error).blaming(PROXY))?;
-    match read_head(&mut stream).await.map_err(|stop| stop.blaming(PROXY))?.status {
+    sent.map_err(|error| broken(Phase::Connect, &error).attribute_to_dependency(PROXY))?;
+    match read_head(&mut stream).await.map_err(|stop| stop.attribute_to_dependency(PROXY))?.status {
         status if status.is_success() => Ok(stream),
         // Squid and Apache httpd report a refused connection as 503.
         status if matches!(status.as_u16(), 502..=504) => {

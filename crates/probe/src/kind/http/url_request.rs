@@ -36,11 +36,11 @@ pub(crate) async fn send_to_url(
     course.trace.depend_on(Some(request.what));
     let answer = request.send(course).await;
     course.trace.depend_on(None);
-    answer.map_err(|stop| stop.blaming(request.what))
+    answer.map_err(|stop| stop.attribute_to_dependency(request.what))
 }
 
 /// Checks that a request can be made. Errors: `url: reason` or `headers[NAME]: reason`.
-pub(crate) fn possible_url(url: &str, headers: &[(String, String)]) -> Result<(), SettingError> {
+pub(crate) fn validate_url(url: &str, headers: &[(String, String)]) -> Result<(), SettingError> {
     hop_of(url, headers, None)?.written().map(drop)
 }
 

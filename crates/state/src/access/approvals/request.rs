@@ -83,7 +83,7 @@ impl State {
 
     /// Errors: one of the policies that cover the command reserves emergencies for people.
     fn check_emergency(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
-        if actor.is_in_person() {
+        if actor.is_human_user() {
             return Ok(());
         }
         let strict = self.coverage_among(actor, command, |policy| policy.emergency_needs_person);

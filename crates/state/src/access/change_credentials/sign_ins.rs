@@ -38,7 +38,7 @@ impl State {
         }
         let key = revocation_key(subject);
         if is_federated(subject) {
-            check_room(&self.data.credentials.revoked_subjects, &key, "revoked subjects")?;
+            check_entry_limit(&self.data.credentials.revoked_subjects, &key, "revoked subjects")?;
             let now = self.data.at;
             self.credentials().revoked_subjects.insert(key.clone(), now);
         }
@@ -55,7 +55,7 @@ impl State {
     ) -> Result<Reply, Rejection> {
         let actor = &work.entry.actor;
         let now = self.data.at;
-        if !actor.is_single_sign_on() || !actor.is_in_person() {
+        if !actor.is_single_sign_on() || !actor.is_human_user() {
             return Err(invalid("session", "only a user of single sign-on has console sessions"));
         }
         // Future start times could otherwise end sessions that do not exist yet.
@@ -63,7 +63,11 @@ impl State {
             return Err(invalid("session", "it starts in the future; check the agents' clocks"));
         }
         let subject = actor.subject();
-        check_room(&self.data.credentials.sign_outs, &subject, "users with signed-out sessions")?;
+        check_entry_limit(
+            &self.data.credentials.sign_outs,
+            &subject,
+            "users with signed-out sessions",
+        )?;
         let expires_at = session.expires_at.clamp(now, now + RETENTION) + SESSION_SKEW;
         let sign_outs = self.credentials().sign_outs.entry(subject.clone()).or_default();
         sign_outs.insert(ConsoleSession { expires_at, ..session });
@@ -83,7 +87,11 @@ fn check_subject(subject: &str) -> Result<(), Rejection> {
     Ok(())
 }
 
-fn check_room<T>(stored: &BTreeMap<String, T>, key: &str, what: &str) -> Result<(), Rejection> {
+fn check_entry_limit<T>(
+    stored: &BTreeMap<String, T>,
+    key: &str,
+    what: &str,
+) -> Result<(), Rejection> {
     if stored.len() >= MAX_SUBJECTS && !stored.contains_key(key) {
         return Err(Rejection::LimitReached { what: what.into(), limit: MAX_SUBJECTS as u64 });
     }

@@ -21,7 +21,7 @@ use crate::recovery::run::RunChange;
 use crate::resources::revision::DeclarationKey;
 
 /// Kinds that need `order` beside `declare`.
-const ARMED: [ResourceKind; 4] =
+const KINDS_REQUIRING_ORDER: [ResourceKind; 4] =
     [ResourceKind::Plan, ResourceKind::Hook, ResourceKind::SafetyRule, ResourceKind::Drill];
 
 /// The right that a request needs: a verb, and the object that it concerns.
@@ -58,7 +58,8 @@ impl Ask {
     /// Returns the second right that declarations need which call hooks, move clients or brake that.
     pub fn also(&self) -> Option<Self> {
         let (kind, _) = self.on.split_once('/')?;
-        let arms = self.verb == Verb::Declare && ARMED.iter().any(|one| one.noun() == kind);
+        let arms = self.verb == Verb::Declare
+            && KINDS_REQUIRING_ORDER.iter().any(|one| one.noun() == kind);
         arms.then(|| Self { verb: Verb::Order, on: self.on.clone() })
     }
 

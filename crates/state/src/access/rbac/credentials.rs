@@ -43,7 +43,7 @@ impl Rights {
     pub(crate) fn to_manage_tokens(&self, actor: &Actor, workload: &str) -> Ask {
         let delegated = Ask::new(Verb::Declare, "cluster/tokens", workload);
         let is_delegated = self.logic_version >= DELEGATED_TOKENS
-            && actor.is_in_person()
+            && actor.is_human_user()
             && self.grants_of(actor).any(|grant| {
                 allows(&grant.allow, &delegated) && grant.given.on.contains(&delegated.on)
             });

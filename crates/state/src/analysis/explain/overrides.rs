@@ -95,7 +95,7 @@ pub fn forced_by<'a, 'b>(
 
 /// Returns why drained endpoints serve, as the end of a sentence; `None` if others do, or a pin
 /// decides.
-pub(super) fn although_drained(
+pub(super) fn why_drained_endpoints_serve(
     status: &ServiceStatus,
     records: &[Intent],
     selection: &Selection,
@@ -114,7 +114,7 @@ pub(super) fn although_drained(
 }
 
 /// Says which override takes a pool out, if the pool would otherwise have enough endpoints.
-pub(super) fn takes_out(
+pub(super) fn describe_excluding_override(
     status: &ServiceStatus,
     records: &[Intent],
     name: &PoolName,

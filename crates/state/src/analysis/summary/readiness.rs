@@ -114,7 +114,7 @@ impl<'a> ClusterFacts<'a> {
     ) -> FailoverReadiness<'s> {
         let service = Candidate { status, records };
         let mut readiness = FailoverReadiness {
-            obstacles: self.against_any_change(&service),
+            obstacles: self.obstacles_to_any_change(&service),
             awaits_promotion: status.spec.follows_primary(),
             ..FailoverReadiness::default()
         };
@@ -123,8 +123,8 @@ impl<'a> ClusterFacts<'a> {
         readiness.obstacles.extend(pin.map(|(pin, _)| FailoverObstacle::Pinned(pin.owner.clone())));
         match status.selection.active.as_ref().filter(|_| has_pools) {
             Some(active) => {
-                readiness.obstacles.extend(self.needed_operator(status, active));
-                readiness.obstacles.extend(self.closed_rule(status));
+                readiness.obstacles.extend(self.operator_obstacle(status, active));
+                readiness.obstacles.extend(self.safety_rule_obstacle(status));
                 service.find_standbys(active, &mut readiness);
             }
             None => readiness.obstacles.extend(service.missing_endpoint()),
@@ -133,7 +133,7 @@ impl<'a> ClusterFacts<'a> {
         readiness
     }
 
-    fn against_any_change(&self, service: &Candidate<'_, '_>) -> Vec<FailoverObstacle> {
+    fn obstacles_to_any_change(&self, service: &Candidate<'_, '_>) -> Vec<FailoverObstacle> {
         use BlockReason::{GroupBudget, Panic, RemovalBudget};
         let status = service.status;
         let served = &status.selection.served;
@@ -163,7 +163,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// Returns why leaving the active pool needs an operator. A plan's trigger replaces the mode.
-    fn needed_operator(
+    fn operator_obstacle(
         &self,
         status: &ServiceStatus,
         active: &PoolName,
@@ -185,7 +185,7 @@ impl<'a> ClusterFacts<'a> {
         }
     }
 
-    fn closed_rule(&self, status: &ServiceStatus) -> Option<FailoverObstacle> {
+    fn safety_rule_obstacle(&self, status: &ServiceStatus) -> Option<FailoverObstacle> {
         let rules =
             self.closed_rules.covering(&status.spec, &self.view.resources, &self.view.owners);
         rules.into_iter().next().map(|rule| FailoverObstacle::SafetyRule(rule.name))

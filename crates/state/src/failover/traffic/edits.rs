@@ -79,7 +79,7 @@ impl<'a> Planner<'a> {
         {
             return self.edits_to_return_to_pool(first, usual.name != first.name);
         }
-        self.check_fit(target)?;
+        self.check_pool_can_serve(target)?;
         let mut edits = TrafficEdits {
             target: Some(target.name.clone()),
             ended: self.failovers_and_pins(),
@@ -92,7 +92,8 @@ impl<'a> Planner<'a> {
         }
         edits.skips_delays = !self.is_serving(target) || self.family_awaits_failback(target);
         let is_same = |stored: &Override| stored.target == edits.target;
-        if let Some(kept) = edits.ended.iter().position(|it| is_same(it) && self.lasts_as_asked(it))
+        if let Some(kept) =
+            edits.ended.iter().position(|it| is_same(it) && self.has_requested_duration(it))
         {
             edits.ended.remove(kept);
             return Ok(edits);
@@ -122,7 +123,7 @@ impl<'a> Planner<'a> {
         ends_placement: bool,
     ) -> Result<TrafficEdits, Rejection> {
         self.check_no_duration("a return to the preferred pool")?;
-        self.check_fit(target)?;
+        self.check_pool_can_serve(target)?;
         let is_home = self.service.automatic.active.as_ref() == Some(&target.name);
         let mut holds = self.records.iter().filter(|it| it.applies(IntentEffect::HoldFailback));
         if !is_home && let Some(hold) = holds.find(|it| it.selector.covers_pool(&target.name)) {
@@ -274,7 +275,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn check_fit(&self, pool: &Pool) -> Result<(), Rejection> {
+    fn check_pool_can_serve(&self, pool: &Pool) -> Result<(), Rejection> {
         self.problem_of(pool).map_or(Ok(()), |it| Err(self.request.refused(it.why, it.next_step)))
     }
 
@@ -291,7 +292,7 @@ impl<'a> Planner<'a> {
             let is_down = observed.is_some_and(|it| it.verdict == Verdict::Down);
             may_recover |= is_down;
             let is_ejected = observed.is_some_and(|it| it.ejected);
-            match (self.state.sure_verdict(self.service, pool, name), drain) {
+            match (self.state.forced_or_fresh_verdict(self.service, pool, name), drain) {
                 (Verdict::Down, _) if !is_down => failures.push(format!("{name} is forced down")),
                 (Verdict::Down, _) => failures.push(format!("{name} is DOWN")),
                 (Verdict::Unknown, _) => failures.push(format!("the health of {name} is UNKNOWN")),
@@ -347,7 +348,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns `true` if an override ends within a tenth of the requested duration, if there is one.
-    fn lasts_as_asked(&self, stored: &Override) -> bool {
+    fn has_requested_duration(&self, stored: &Override) -> bool {
         let remaining = stored.expires_at.since(self.state.data.at);
         self.request.lasting.is_none_or(|asked| remaining.abs_diff(asked) <= asked / 10)
     }

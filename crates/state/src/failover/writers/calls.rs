@@ -144,7 +144,7 @@ impl Pass<'_, '_> {
     }
 
     /// Takes back a `detach` that nobody has claimed, as when the writer's guard has died with it.
-    pub(super) fn recall_detach(&mut self) {
+    pub(super) fn cancel_unclaimed_detach(&mut self) {
         let open = &self.state.data.calls.open;
         let unclaimed = self.writer.call.take_if(|call| {
             call.action == Action::Detach && open.get(&call.id).is_some_and(|it| it.claims == 0)

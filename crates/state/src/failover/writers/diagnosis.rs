@@ -33,7 +33,12 @@ impl State {
     ) -> Vec<EndpointName> {
         let excused = self.with_writer(work, id, |pass| {
             pass.diagnose();
-            pass.service.endpoints.keys().filter(|name| pass.is_excused(name)).cloned().collect()
+            pass.service
+                .endpoints
+                .keys()
+                .filter(|name| pass.is_selectable_while_down(name))
+                .cloned()
+                .collect()
         });
         excused.unwrap_or_default()
     }
@@ -84,7 +89,7 @@ impl State {
         let endpoint = service.endpoints.get(name).filter(|it| it.verdict == Verdict::Down)?;
         let checks = endpoint.required_checks(&service.spec);
         let failed = checks.filter(|(_, check)| check.verdict == Verdict::Down);
-        Symptom::of_checks(failed.filter_map(|(name, check)| {
+        Symptom::combine_failed_checks(failed.filter_map(|(name, check)| {
             match is_heartbeat(&service.spec, name) {
                 true => Some(Symptom::Dead),
                 false => self.observed_symptom(check),
@@ -98,7 +103,7 @@ impl State {
             let symptom = opinion.failure.as_ref().map_or(Symptom::Dead, |it| it.kind.into());
             (opinion.state == ObserverState::Down).then_some(symptom)
         });
-        Symptom::of_observers(seen.collect())
+        Symptom::combine_observers(seen.collect())
     }
 
     /// Adds to a message about an endpoint that its heartbeat is missing, if it is.
@@ -128,7 +133,7 @@ impl Pass<'_, '_> {
         if self.state.data.logic_version < WRITER_DIAGNOSIS {
             return;
         }
-        self.age_last_failover();
+        self.expire_last_failover();
         let name = &self.writer.endpoint.endpoint;
         let is_down =
             self.service.endpoints.get(name).is_some_and(|it| it.verdict == Verdict::Down);
@@ -136,7 +141,7 @@ impl Pass<'_, '_> {
             return;
         }
         let symptom = self.state.symptom_of(&self.service, name);
-        let symptom = symptom.filter(|symptom| self.has_hook() || symptom.names_cause());
+        let symptom = symptom.filter(|symptom| self.has_hook() || symptom.has_explicit_cause());
         self.writer.diagnosis = symptom.map(|symptom| self.diagnosis_of(symptom));
     }
 
@@ -166,7 +171,7 @@ impl Pass<'_, '_> {
     }
 
     /// Returns `true` if an endpoint is down, but may be selected.
-    fn is_excused(&self, name: &EndpointName) -> bool {
+    fn is_selectable_while_down(&self, name: &EndpointName) -> bool {
         let is_chosen = *name == self.writer.endpoint.endpoint || name == self.writer.selected();
         self.state.fits_role(&self.service, &self.writer, name)
             && (is_chosen || self.can_take_over(name))
@@ -181,7 +186,7 @@ impl Pass<'_, '_> {
         let Promoter::Hook(rules) = &self.promoter else { return false };
         let hook = Hook::named(&self.state.data.resources, &rules.hook);
         // A guard commits locally, even on a server that no client can reach.
-        symptom.names_cause() || hook.is_some_and(|hook| hook.r#type != HookType::Guard)
+        symptom.has_explicit_cause() || hook.is_some_and(|hook| hook.r#type != HookType::Guard)
     }
 
     /// Asks the hook for a test commit, if the diagnosis needs one.
@@ -241,14 +246,14 @@ impl Pass<'_, '_> {
         // A lost host times out as a busy server does, but its guard does not release the lease.
         let was_lost = self.is_guarded() && !self.writer.stopped;
         let last = self.writer.last_failover.take();
-        let last = last.filter(|last| !was_lost || last.symptom.names_cause());
+        let last = last.filter(|last| !was_lost || last.symptom.has_explicit_cause());
         self.writer.last_failover =
             last.map(|last| LastFailover { at: self.at, seen_at: self.at, ..last });
         self.writer.diagnosis = None;
     }
 
     /// Forgets the last failover once it has helped.
-    fn age_last_failover(&mut self) {
+    fn expire_last_failover(&mut self) {
         let Writer { diagnosis, last_failover, .. } = &mut self.writer;
         let Some(last) = last_failover else { return };
         if diagnosis.is_some_and(|it| it.symptom == last.symptom) {

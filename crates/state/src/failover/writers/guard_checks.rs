@@ -33,7 +33,11 @@ impl State {
     }
 
     /// Marks the services whose guards run this resource as their switchover hook.
-    pub(crate) fn touch_guarded(&self, work: &mut ApplyContext<'_>, key: &ResourceKey) {
+    pub(crate) fn mark_services_using_guard_hook(
+        &self,
+        work: &mut ApplyContext<'_>,
+        key: &ResourceKey,
+    ) {
         if key.kind != ResourceKind::Hook {
             return;
         }
@@ -55,7 +59,7 @@ impl Pass<'_, '_> {
         let up: Vec<EndpointName> = up.map(|(name, _)| name.clone()).collect();
         self.writer.guard_checks.retain(|name, _| up.contains(name));
         for name in &up {
-            self.take_ping(name);
+            self.take_ping_result(name);
             let mut check = self.writer.guard_checks.remove(name).unwrap_or_default();
             if check.call.is_none() && check.next_at <= self.at {
                 check.call = self.open_ping(&hook, name);
@@ -82,7 +86,7 @@ impl Pass<'_, '_> {
     }
 
     /// Takes the result of an endpoint's ping, if that has ended.
-    fn take_ping(&mut self, name: &EndpointName) {
+    fn take_ping_result(&mut self, name: &EndpointName) {
         // After a zone move, the id may be that of an unrelated call.
         let owner = CallOwner::Writer(self.id().clone());
         let open = &self.state.data.calls.open;

@@ -15,7 +15,7 @@ use holdfast_types::time::Timestamp;
 use super::Pass;
 
 /// Number of failures in a row after which an action is taken not to work.
-const TRIES: u32 = 3;
+const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// Pause before a standby that stalled commits rejoins. It quadruples with each relapse.
 const FIRST_PAUSE: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
@@ -42,12 +42,12 @@ impl Pass<'_, '_> {
         }
         match self.fresh_diagnosis() {
             Some(it) if it.fault == WriterFault::AwaitsStandby => {
-                return self.detach_awaited(&names, it.detaching_since());
+                return self.detach_blocking_standbys(&names, it.detaching_since());
             }
             Some(it) if it.symptom == Symptom::AwaitsStandby => self.retry_detach(&names),
             // Detaching would not let it commit, and would disqualify its successor.
             Some(it) if it.symptom == Symptom::Unwritable => {}
-            _ => self.detach_down(&names),
+            _ => self.detach_down_standbys(&names),
         }
         self.rejoin();
     }
@@ -59,7 +59,10 @@ impl Pass<'_, '_> {
         standby.behind
             || role == Some(EndpointRole::Lagging)
             || self.is(name, Verdict::Down)
-            || standby.retry.iter().any(|it| it.action == Action::Lag && it.attempts >= TRIES)
+            || standby
+                .retry
+                .iter()
+                .any(|it| it.action == Action::Lag && it.attempts >= MAX_CONSECUTIVE_FAILURES)
     }
 
     pub(super) fn has_faulty_standby(&self) -> bool {
@@ -67,7 +70,7 @@ impl Pass<'_, '_> {
     }
 
     /// Detaches the faulty standbys, and the others if there are none or that is not enough.
-    fn detach_awaited(&mut self, names: &[EndpointName], since: Timestamp) {
+    fn detach_blocking_standbys(&mut self, names: &[EndpointName], since: Timestamp) {
         let is_overloaded =
             self.writer.diagnosis.is_some_and(|it| it.symptom == Symptom::Overloaded);
         let spares_others = names.iter().any(|name| self.is_faulty(name))
@@ -88,7 +91,9 @@ impl Pass<'_, '_> {
             let retry = self.writer.standbys.get(name).and_then(|it| it.retry.as_ref());
             // A detach would mark the standby as behind, so `lag` and `rejoin` get their tries first.
             let awaits_other_retry = retry.is_some_and(|it| {
-                it.action != Action::Detach && it.attempts < TRIES && it.at >= self.at
+                it.action != Action::Detach
+                    && it.attempts < MAX_CONSECUTIVE_FAILURES
+                    && it.at >= self.at
             });
             if !awaits_other_retry || self.is(name, Verdict::Down) {
                 self.call(Action::Detach, name);
@@ -97,7 +102,7 @@ impl Pass<'_, '_> {
     }
 
     /// Detaches the standbys that are down, repeatedly while that may be why the writer is down.
-    fn detach_down(&mut self, names: &[EndpointName]) {
+    fn detach_down_standbys(&mut self, names: &[EndpointName]) {
         let is_writer_down = self.is_writer_down();
         for name in names {
             let Some(standby) = self.writer.standbys.get(name) else { continue };

@@ -129,10 +129,10 @@ impl Pass<'_, '_> {
     /// Checks the preconditions that the state knows, and then asks the hook for the lag.
     fn check(&mut self, to: &EndpointName) {
         let is_urgent = self.is_writer_down();
-        let is_silent = self.writer.diagnosis.is_some_and(|it| !it.symptom.names_cause());
+        let is_silent = self.writer.diagnosis.is_some_and(|it| !it.symptom.has_explicit_cause());
         let is_marked = self.writer.call.iter().any(|call| call.marked.contains(to));
         if is_urgent && is_silent && is_marked && self.is(to, Verdict::Up) {
-            self.recall_detach();
+            self.cancel_unclaimed_detach();
         }
         let standby = self.writer.standbys.get(to).cloned().unwrap_or_default();
         if !self.can_take_over(to) {

@@ -56,7 +56,10 @@ impl State {
             return Ok(());
         }
         self.check_right_to(actor, &to_approve(resource), Some(&resource.spec))?;
-        self.index.rights.persons().check_in_person(actor, "approve an exclusion or a waiver")?;
+        self.index
+            .rights
+            .persons()
+            .require_human_user(actor, "approve an exclusion or a waiver")?;
         self.check_not_author(actor, resource)
     }
 

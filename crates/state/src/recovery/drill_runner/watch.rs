@@ -67,7 +67,7 @@ fn explain_unconfirmed_recovery(run: &DrillRun) -> String {
 }
 
 /// Compares a complete recovery with its targets.
-fn judged(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> Ending {
+fn compare_with_targets(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> Ending {
     for (what, took, target) in
         [("recovery time", run.worst_recovery(), run.rto), ("lag", run.rpo, run.rpo_target)]
     {
@@ -103,7 +103,7 @@ impl State {
         if self.data.logic_version < BUDGETS_BY_TIER {
             return loss;
         }
-        let moving = run.services.keys().filter(|id| self.faults_move(id));
+        let moving = run.services.keys().filter(|id| self.would_fault_move_traffic(id));
         for service in moving.filter_map(|id| self.data.services.get(id)) {
             let active = service.automatic.active.as_ref().and_then(|it| service.pool_named(it));
             loss.add(&service.spec, active, |_, endpoint| service.guidance.fails(&endpoint.name));
@@ -123,7 +123,11 @@ impl State {
             } else if self.is_complete(&run)
                 && self.data.at >= run.deadline().min(self.held_until(&run))
             {
-                let ending = judged(&run, self.simulated_outage_impact(&run), &self.data.settings);
+                let ending = compare_with_targets(
+                    &run,
+                    self.simulated_outage_impact(&run),
+                    &self.data.settings,
+                );
                 self.revert_drill(work, &mut run, ending);
             }
         } else {

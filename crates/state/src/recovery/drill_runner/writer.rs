@@ -76,7 +76,7 @@ impl State {
         if !back.iter().any(leads_home) {
             return Err(format!("the plan `back` does not lead {id} to its present pool"));
         }
-        if is_hit && self.faults_move(id) {
+        if is_hit && self.would_fault_move_traffic(id) {
             return Err(format!(
                 "the fault would move the writer of {id} before the plan does; leave the fault out"
             ));

@@ -203,13 +203,13 @@ fn a_report_that_waited_for_a_leader_counts() {
 fn a_call_that_agents_lose_again_and_again_ends() {
     let mut group = Group::with(command());
     let id = group.open(PROMOTE);
-    for claim in 1..=MOST_CLAIMS {
+    for claim in 1..=MAX_CLAIMS {
         assert!(group.claim(US, id));
         let change = CallChange::Release { claim };
         assert!(group.send(Command::ChangeCall { agent: EU, id, change: change.clone() }).is_err());
         group.must(Command::ChangeCall { agent: US, id, change });
     }
-    assert!(matches!(&group.ended[..], [(MOST_CLAIMS, result)] if !result.succeeded()));
+    assert!(matches!(&group.ended[..], [(MAX_CLAIMS, result)] if !result.succeeded()));
 }
 
 #[test]

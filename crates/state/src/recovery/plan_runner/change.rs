@@ -306,7 +306,7 @@ impl State {
         name: &str,
     ) -> Result<(), Rejection> {
         let persons = self.index.rights.persons();
-        persons.check_in_person(actor, "approve this step")?;
+        persons.require_human_user(actor, "approve this step")?;
         let mut starter = run.by.clone();
         let is_starter = if self.data.logic_version < ANOTHER_PERSON {
             (actor.kind, &actor.name) == (starter.kind, &starter.name)

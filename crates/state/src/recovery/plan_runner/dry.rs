@@ -26,7 +26,7 @@ impl State {
         let run = self.prepare_run(request, Actor::system())?;
         if let Some(region) = self.region_to_change(&request.of) {
             self.check_region_idle(region)?;
-            return self.dry_evacuation(run, region);
+            return self.preview_evacuation(run, region);
         }
         self.check_free(&run)?;
         let steps = self.dry_steps(&run, request);

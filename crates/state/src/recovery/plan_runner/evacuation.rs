@@ -31,7 +31,7 @@ const MAX_NAMED: usize = 5;
 /// Number of a region's last runs that can be rolled back in turn.
 const MAX_ROLLBACKS: usize = 4;
 /// Time for which a refused switchover holds its wave, because replication lag often passes.
-const SWITCHOVER_PATIENCE: Duration = Duration::from_secs(30);
+const REFUSED_SWITCHOVER_TIMEOUT: Duration = Duration::from_secs(30);
 /// Time after which a return asks for a refused switchover again.
 const SWITCHOVER_RETRY: Duration = Duration::from_secs(1);
 
@@ -205,7 +205,7 @@ impl State {
         if writer.refusal.is_empty() {
             return (writer.switchover.is_some() || !writer.published).then_some(Progress::Open);
         }
-        let give_up_at = turn.run.steps[turn.place].began_at + SWITCHOVER_PATIENCE;
+        let give_up_at = turn.run.steps[turn.place].began_at + REFUSED_SWITCHOVER_TIMEOUT;
         if now >= give_up_at {
             turn.run.left_out.extend(is_return.then(|| id.clone()));
             return None;
@@ -218,7 +218,7 @@ impl State {
             && service.automatic.active.as_ref() != Some(home)
         {
             self.change_service(id, |service, _| {
-                service.make_home(home);
+                service.set_home_pool(home);
                 service.recheck = service.recheck.into_iter().chain([now + SWITCHOVER_RETRY]).min();
             });
         }
@@ -287,16 +287,16 @@ impl State {
     }
 
     /// Returns a copy of a service's data, decided under this evacuation.
-    fn decided_copy(
+    fn preview_evacuated_service(
         &self,
         id: &ServiceId,
         region: &RegionName,
         evacuation: &Arc<Evacuation>,
     ) -> Result<Self, Rejection> {
-        let mut data = self.all_about(id)?;
+        let mut data = self.snapshot_for_service(id)?;
         data.evacuations.insert(region.clone(), evacuation.clone());
         let mut copy = Self::restore(data);
-        copy.decide_after(id, |copy, work| {
+        copy.preview_decision_after(id, |copy, work| {
             if evacuation.is_returning {
                 copy.end_migrated_placement(work, id, region);
             }
@@ -306,7 +306,7 @@ impl State {
     }
 
     /// Returns what a run would do, by deciding for a copy of each of its services.
-    pub(super) fn dry_evacuation(
+    pub(super) fn preview_evacuation(
         &self,
         mut run: PlanRun,
         region: &RegionName,
@@ -319,7 +319,7 @@ impl State {
             let mut remaining = BTreeMap::new();
             for (id, target) in run.targets.iter_mut().filter(|(_, target)| target.wave == wave) {
                 let before = self.service(id)?;
-                let copy = self.decided_copy(id, region, &evacuation)?;
+                let copy = self.preview_evacuated_service(id, region, &evacuation)?;
                 let after = copy.service(id)?;
                 let mut needed = before.spec.context.depends_on.iter();
                 let awaited = needed.find(|it| !it.soft && stuck.contains_key(&it.service));

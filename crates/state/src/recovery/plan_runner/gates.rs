@@ -68,7 +68,7 @@ impl State {
     }
 
     /// Returns the verdict that an order forces, or else the fresh one.
-    pub(crate) fn sure_verdict(
+    pub(crate) fn forced_or_fresh_verdict(
         &self,
         service: &ServiceState,
         pool: &Pool,
@@ -105,7 +105,7 @@ impl State {
     /// Checks that clients can go to a pool. Errors: it is not known to be up.
     pub(crate) fn check_up(&self, id: &ServiceId, pool: &PoolName) -> Result<(), String> {
         let is_up = self.suffices(id, pool, |service, pool, one| {
-            self.sure_verdict(service, pool, &one.name) == Verdict::Up
+            self.forced_or_fresh_verdict(service, pool, &one.name) == Verdict::Up
         });
         if is_up { Ok(()) } else { Err(format!("pool {pool} is not up")) }
     }

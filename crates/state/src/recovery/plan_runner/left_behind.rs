@@ -12,7 +12,7 @@ use holdfast_ops::resource::{PlanStep, StepType};
 use holdfast_types::id::ServiceId;
 use holdfast_types::time::Timestamp;
 
-use super::premises::{LAG_COUNTS_FOR, has_effect};
+use super::premises::{LAG_RESULT_LIFETIME, has_effect};
 use crate::State;
 use crate::pipeline::ApplyContext;
 use crate::recovery::run::{PlanRun, StepRecord, StepState, StepTask};
@@ -31,12 +31,17 @@ pub(super) fn services(run: &PlanRun) -> BTreeSet<ServiceId> {
 }
 
 /// Returns `true` if a step acts once for all its services, and one of them is left behind.
-fn needs_any(run: &PlanRun, wave: u16, step: &PlanStep, left: &BTreeSet<ServiceId>) -> bool {
+fn step_needs_deferred_service(
+    run: &PlanRun,
+    wave: u16,
+    step: &PlanStep,
+    left: &BTreeSet<ServiceId>,
+) -> bool {
     step.is_once() && has_effect(step) && run.takers(wave, step).any(|(id, _)| left.contains(id))
 }
 
 /// Returns `true` if a record repeats a step that waits for providers.
-pub(super) fn is_second_wait(run: &PlanRun, place: usize) -> bool {
+pub(super) fn is_repeated_provider_wait(run: &PlanRun, place: usize) -> bool {
     let record = &run.steps[place];
     run.declared(record).is_some_and(awaits_providers)
         && run.steps[..place].iter().any(|it| (it.wave, it.step) == (record.wave, record.step))
@@ -48,7 +53,9 @@ pub(super) fn catch_up(run: &PlanRun, next: &[(u16, u16)], at: Timestamp) -> Opt
     let owing = || run.steps.iter().filter(|record| !record.deferred.is_empty());
     let (wave, first) = owing().map(|record| (record.wave, record.step)).min()?;
     let left = services(run);
-    let is_blocked = next.iter().any(|&(wave, place)| needs_any(run, wave, step_at(place), &left));
+    let is_blocked = next
+        .iter()
+        .any(|&(wave, place)| step_needs_deferred_service(run, wave, step_at(place), &left));
     if !next.is_empty() && !is_blocked {
         return None;
     }
@@ -77,7 +84,7 @@ fn stale_gates(
         let last = run.steps.iter().rfind(|it| (it.wave, it.step) == (wave, place));
         let Some(last) = last else { continue };
         // The newest end counts, so slow gates cannot make each other old again and again.
-        if last.ended_at.is_some_and(|end| at.since(end) <= LAG_COUNTS_FOR) {
+        if last.ended_at.is_some_and(|end| at.since(end) <= LAG_RESULT_LIFETIME) {
             return CatchUp::new();
         }
         if last.state == StepState::Done {
@@ -127,13 +134,13 @@ impl State {
     pub(super) fn providers_delay_others(&self, run: &PlanRun, place: usize) -> bool {
         let record = &run.steps[place];
         let is_held = self.awaits_overdue_providers(run, record);
-        if !is_held || is_second_wait(run, place) || !self.is_urgent(run) {
+        if !is_held || is_repeated_provider_wait(run, place) || !self.is_urgent(run) {
             return false;
         }
         let mut left = services(run);
         left.extend(record.tasks.iter().filter_map(|task| task.service.clone()));
         run.course(run.position())
-            .take_while(|&(wave, _, step)| !needs_any(run, wave, step, &left))
+            .take_while(|&(wave, _, step)| !step_needs_deferred_service(run, wave, step, &left))
             .filter(|&(_, _, step)| has_effect(step))
             .any(|(wave, _, step)| run.takers(wave, step).any(|(id, _)| !left.contains(id)))
     }

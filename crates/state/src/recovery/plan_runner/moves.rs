@@ -92,7 +92,7 @@ impl State {
         if let Some(pin) = pin {
             return Err(format!("override {} pins another pool", pin.id));
         }
-        if let Some(record) = self.record_against(id, layout) {
+        if let Some(record) = self.conflicting_override(id, layout) {
             return Err(record.to_string());
         }
         if let Some(pool) = &layout.pool {
@@ -105,7 +105,7 @@ impl State {
     }
 
     /// Returns the stronger override that would keep the answer from following a layout.
-    fn record_against(&self, id: &ServiceId, layout: &PoolLayout) -> Option<&Intent> {
+    fn conflicting_override(&self, id: &ServiceId, layout: &PoolLayout) -> Option<&Intent> {
         let service = self.data.services.get(id)?;
         let pool = layout.pool.as_ref()?;
         let serving = service.selection.active.as_ref().filter(|it| self.check_up(id, it).is_ok());

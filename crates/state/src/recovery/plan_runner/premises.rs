@@ -25,7 +25,7 @@ use crate::failover::writers::is_demotion;
 use crate::recovery::run::{PlanRun, RunState, StepState};
 
 /// Time for which a lag that has passed its gate counts.
-pub(super) const LAG_COUNTS_FOR: Duration = Duration::from_secs(30);
+pub(super) const LAG_RESULT_LIFETIME: Duration = Duration::from_secs(30);
 
 pub(super) fn has_effect(step: &PlanStep) -> bool {
     moves_clients(step) || matches!(step.r#type, StepType::Hook | StepType::Plan)
@@ -42,7 +42,7 @@ pub(super) fn stale_gates(run: &PlanRun, next: &[(u16, u16)], at: Timestamp) -> 
     let gates = since_effect.filter(|it| step_at(it.step).r#type == StepType::Lag);
     // The newest end counts, so slow gates cannot make each other old again and again.
     let newest = gates.clone().filter_map(|gate| gate.ended_at).max();
-    if newest.is_none_or(|end| at.since(end) <= LAG_COUNTS_FOR) {
+    if newest.is_none_or(|end| at.since(end) <= LAG_RESULT_LIFETIME) {
         return Vec::new();
     }
     let mut last = BTreeMap::new();

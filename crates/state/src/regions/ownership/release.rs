@@ -106,7 +106,7 @@ impl State {
     /// Checks that the zone needs nothing that stays behind, and that nothing there needs it.
     fn check_untied(&self, apex: &DnsName) -> Result<(), Rejection> {
         if let Some(parent) = self.parent_zone(apex) {
-            self.check_vacant(parent, apex)?;
+            self.check_subzone_apex_unused(parent, apex)?;
         } else if let Some(other) = self.data.zones.keys().find(|other| nest(other, apex)) {
             let problem = format!("{apex} overlaps zone {other}, and zones do not nest");
             return refused(problem, format!("move zone {other}, or choose an apex beside it"));

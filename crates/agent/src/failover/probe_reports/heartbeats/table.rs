@@ -11,11 +11,11 @@ use tokio::time::Instant;
 use crate::failover::probe_reports::receiver::Contact;
 
 /// A look that comes so much later than planned says that this node stood still.
-const STALL: Duration = Duration::from_millis(250);
+const STALL_THRESHOLD: Duration = Duration::from_millis(250);
 /// How often it is looked whether this node stands still while it proposes.
-const PROPOSING_LOOK: Duration = Duration::from_millis(250);
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// The time in which a client with the default timeout tries all its addresses twice.
-const RECONNECT: Duration = Duration::from_secs(20);
+const CLIENT_RECONNECT_TIME: Duration = Duration::from_secs(20);
 /// How long a forced recovery counts as recent, which includes a restart of the survivor.
 const RECENT_RECOVERY: Duration = Duration::from_secs(60);
 
@@ -78,9 +78,10 @@ impl Table {
     }
 
     /// After a stall of this node nobody is called silent: the beats of that time may still be unread.
-    pub(super) fn forgive(&mut self, now: Instant) {
-        let stalled =
-            self.planned.is_some_and(|planned| now.saturating_duration_since(planned) > STALL);
+    pub(super) fn compensate_for_stall(&mut self, now: Instant) {
+        let stalled = self
+            .planned
+            .is_some_and(|planned| now.saturating_duration_since(planned) > STALL_THRESHOLD);
         if stalled {
             self.since = Some(now);
             self.last.values_mut().for_each(|beat| beat.at = now);
@@ -105,8 +106,8 @@ impl Table {
             return HeartbeatStatus::Awaited(at + ttl);
         }
         let through = last.map(|beat| beat.through);
-        if self.is_recovered && last.is_none() && now < at + RECONNECT {
-            return HeartbeatStatus::Held { until: at + RECONNECT, through };
+        if self.is_recovered && last.is_none() && now < at + CLIENT_RECONNECT_TIME {
+            return HeartbeatStatus::Held { until: at + CLIENT_RECONNECT_TIME, through };
         }
         let contact = contact(through);
         let until = at + 2 * ttl;
@@ -140,13 +141,16 @@ pub(super) fn is_recent(generation: u64, now: Timestamp) -> bool {
 }
 
 /// Awaits a proposal. However long it takes, that is no stall of this node; one that comes meanwhile is forgiven.
-pub(super) async fn forgiving<T>(table: &Mutex<Table>, proposal: impl Future<Output = T>) -> T {
+pub(super) async fn with_stall_detection<T>(
+    table: &Mutex<Table>,
+    proposal: impl Future<Output = T>,
+) -> T {
     let mut proposal = std::pin::pin!(proposal);
     loop {
-        let planned = Instant::now() + PROPOSING_LOOK;
+        let planned = Instant::now() + STALL_CHECK_INTERVAL;
         table.lock().planned = Some(planned);
         let done = tokio::time::timeout_at(planned, &mut proposal).await;
-        table.lock().forgive(Instant::now());
+        table.lock().compensate_for_stall(Instant::now());
         if let Ok(done) = done {
             return done;
         }
@@ -251,7 +255,7 @@ mod tests {
         let at = Instant::now();
         let last = BTreeMap::from([(target(), Beat { at, through: AGENT, is_failing: false })]);
         let table = Mutex::new(Table { since: Some(at), last, ..Table::default() });
-        forgiving(&table, proposal).await;
+        with_stall_detection(&table, proposal).await;
         table.lock().last[&target()].at - at
     }
 
@@ -259,11 +263,11 @@ mod tests {
     async fn a_slow_proposal_is_no_stall_and_a_stall_while_it_lasts_is_one() {
         assert_eq!(forgiven_by(tokio::time::sleep(TTL)).await, Duration::ZERO);
         let frozen = async {
-            tokio::time::sleep(STALL).await;
+            tokio::time::sleep(STALL_THRESHOLD).await;
             tokio::time::advance(TTL).await;
             tokio::time::sleep(TTL).await;
         };
-        assert_eq!(forgiven_by(frozen).await, STALL + TTL);
+        assert_eq!(forgiven_by(frozen).await, STALL_THRESHOLD + TTL);
         assert_eq!(forgiven_by(tokio::time::advance(TTL)).await, TTL, "and committed at once then");
     }
 
@@ -280,7 +284,7 @@ mod tests {
     #[test]
     fn after_a_forced_recovery_an_endpoint_has_time_to_find_a_survivor() {
         let begun = Instant::now();
-        let until = begun + RECONNECT;
+        let until = begun + CLIENT_RECONNECT_TIME;
         let status = |table: &Table, now| {
             table.status(&target(), TTL, |_| Contact { since: begun, at: now }, now)
         };
@@ -290,7 +294,7 @@ mod tests {
         table.last.insert(target(), Beat { at: begun, through: AGENT, is_failing: false });
         assert_eq!(status(&table, begun + TTL), HeartbeatStatus::Silent, "it had found one");
 
-        assert!(is_recent(5, Timestamp(5) + RECONNECT));
+        assert!(is_recent(5, Timestamp(5) + CLIENT_RECONNECT_TIME));
         assert!(!is_recent(5, Timestamp(5) + RECENT_RECOVERY) && !is_recent(0, Timestamp(5)));
     }
 
@@ -309,7 +313,7 @@ mod tests {
             let last = [(target(), Beat { at: start, through: AGENT, is_failing })].into();
             let mut table =
                 Table { since: Some(start), planned: Some(planned), last, ..Table::default() };
-            table.forgive(now);
+            table.compensate_for_stall(now);
             let contact = |_| Contact { since: start, at: last_contact };
             assert_eq!(table.status(&target(), TTL, contact, now), expected, "{fault}");
         }

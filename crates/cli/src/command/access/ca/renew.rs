@@ -115,10 +115,11 @@ impl<'a> Renewer<'a> {
         let terms = Terms { temporary, ..Terms::days(days).map_err(failed)? };
         let has_key = old.file.with_extension("key").exists();
         let (cert_pem, key_pem) = if self.new_key.unwrap_or(has_key || is_revoked) {
-            let issued = self.authority.issue_on(&subject, now, terms).map_err(failed)?;
+            let issued = self.authority.issue_with_terms(&subject, now, terms).map_err(failed)?;
             (issued.cert_pem, Some(issued.key_pem))
         } else {
-            let certified = self.authority.certify_on(&subject, &old.facts.public_key, now, terms);
+            let certified =
+                self.authority.certify_with_terms(&subject, &old.facts.public_key, now, terms);
             (certified.map_err(failed)?, None)
         };
         Ok(Successor { old, new: facts_of(&cert_pem)?, key_pem })

@@ -79,7 +79,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
             one.serial
         )
     }));
-    warnings.extend(gaps(&usage, &chosen));
+    warnings.extend(coverage_warnings(&usage, &chosen));
     let named: Vec<String> = chosen.values().map(named).collect();
     let has_workload = chosen.values().any(|one| one.holder.starts_with("workload "));
     let effect =
@@ -131,7 +131,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
 }
 
 /// Warns where the revocation may cover less than was meant.
-fn gaps(usage: &Usage, chosen: &Chosen) -> BTreeSet<String> {
+fn coverage_warnings(usage: &Usage, chosen: &Chosen) -> BTreeSet<String> {
     let revoked = usage.revocation_list();
     let mut warnings = BTreeSet::new();
     let of_holder = |holder: &str| chosen.values().filter(|one| one.holder == holder).count();
@@ -354,7 +354,7 @@ mod tests {
             [("1", "workload db", 0), ("2", "workload db", 1), ("", "user db", 1)]
         {
             let chosen = Chosen::from([(serial.to_owned(), info(serial, holder))]);
-            assert_eq!(gaps(&usage, &chosen).len(), warnings, "{chosen:?}");
+            assert_eq!(coverage_warnings(&usage, &chosen).len(), warnings, "{chosen:?}");
         }
     }
 }

@@ -32,9 +32,9 @@ const OPERATOR: [&str; 2] = ["operator.pem", "operator.key"];
 /// Exists from before the first file until the command has finished.
 const UNFINISHED: &str = "unfinished";
 /// Content of that file if `keep-offline` is the operator's own copy, which must never be deleted.
-const RESTORING: &str = "`holdfast init --restore` has not finished; repeat it.\n";
+const UNFINISHED_RESTORE_TEXT: &str = "`holdfast init --restore` has not finished; repeat it.\n";
 /// The members' API addresses, for the CLI. The agent keeps them current once it is in a cluster.
-pub(super) const MEMBERS: &str = "tls/members";
+pub(super) const MEMBERS_PATH: &str = "tls/members";
 const OWN: [&str; 10] = [
     CONTEXT,
     CA,
@@ -115,7 +115,8 @@ impl<'a> Files<'a> {
             return Err(refused(format!("{data} holds the data of an agent")));
         }
         let mut own = OWN.iter().filter(|name| !supplied.contains(name));
-        let was_restoring = self.read(UNFINISHED).is_some_and(|text| text == RESTORING);
+        let was_restoring =
+            self.read(UNFINISHED).is_some_and(|text| text == UNFINISHED_RESTORE_TEXT);
         let is_leftover = |name: &str| self.is_unfinished() && !(was_restoring && name == OFFLINE);
         match own.find(|name| !is_leftover(name) && self.path(name).exists()) {
             Some(name) => Err(refused(format!("{dir}/{name} belongs to an earlier setup"))),
@@ -137,7 +138,7 @@ impl<'a> Files<'a> {
     pub(super) fn begin(&self, keep: &[&str]) -> Result<(), Failure> {
         let marker = self.path(UNFINISHED);
         let text = match keep.contains(&OFFLINE) {
-            true => RESTORING,
+            true => UNFINISHED_RESTORE_TEXT,
             false => "`holdfast init` or `holdfast join` has not finished; repeat it.\n",
         };
         holdfast_host::replace_files(&[(&marker, text, CERT_MODE)])

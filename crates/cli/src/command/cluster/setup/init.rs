@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use holdfast_host::bootstrap::PERMIT;
+use holdfast_host::bootstrap::PERMIT_FILE;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_types::ResourceName;
 use holdfast_types::logic_version::EXEMPT_OUTAGES;
@@ -54,8 +54,9 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     unchanged("--cluster", args.cluster.as_ref(), cluster)?;
     super::restore::check_finished(&files, &config)?;
     let data_dir = data_dir(args, &config);
-    let permit = data_dir.join(PERMIT);
-    let was_founded = [files::TOKEN, files::MEMBERS].iter().any(|name| files.path(name).exists());
+    let permit = data_dir.join(PERMIT_FILE);
+    let was_founded =
+        [files::TOKEN, files::MEMBERS_PATH].iter().any(|name| files.path(name).exists());
     if files.is_unfinished() && !was_founded {
         files::create_dir(&data_dir, 0o700)?;
         put(&[(&permit, "", CERT_MODE)])?;

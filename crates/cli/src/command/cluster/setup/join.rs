@@ -62,7 +62,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
     let (zones, left_out) = zone::serve(&client, &seen.members, &host.name, &glue).await?;
     files.finish()?;
-    third_region(&seen, &host.region).iter().for_each(|text| progress(text));
+    third_region_notice(&seen, &host.region).iter().for_each(|text| progress(text));
     let lost_regions = super::restore::region(&args.restore, &files, &host, &seen, session).await?;
     let of_region = settle_joined_host(&client, &host.region, &host.name).await;
 
@@ -186,7 +186,7 @@ async fn enroll(
     files.write_context(&host, authority.as_ref())?;
     // In the context, these addresses would outlive their hosts.
     let members = Vec::from_iter(token.addresses.iter().map(ToString::to_string));
-    files.write(files::MEMBERS, &members.join("\n"), CERT_MODE)?;
+    files.write(files::MEMBERS_PATH, &members.join("\n"), CERT_MODE)?;
     if !grant.notes.is_empty() {
         let keys = grant.notes.join(", ");
         note(&format!(
@@ -274,7 +274,7 @@ fn is_vote_forbidden(seen: &pb::GetClusterResponse, name: &str) -> bool {
 }
 
 /// Tells the first host of a third region what its join means for evacuations.
-fn third_region(seen: &pb::GetClusterResponse, region: &str) -> Option<String> {
+fn third_region_notice(seen: &pb::GetClusterResponse, region: &str) -> Option<String> {
     let regions = || seen.members.iter().map(|member| member.region.as_str());
     let is_first = regions().filter(|other| *other == region).count() == 1;
     let is_third = regions().collect::<std::collections::BTreeSet<_>>().len() == 3;

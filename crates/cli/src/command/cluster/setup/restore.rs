@@ -191,13 +191,13 @@ fn check_permissions(state: &State, host: &Host) -> Result<(), Failure> {
     })
 }
 
-fn is_of_restore(config: &Table) -> bool {
+fn is_restore_config(config: &Table) -> bool {
     config.get("cluster").is_some_and(|cluster| cluster.get("members").is_none())
 }
 
 /// Errors: the existing configuration is not that of an earlier run of this restore.
 fn check_resumable(files: &Files<'_>, config: &Table, keys: &ClusterKeys) -> Result<(), Failure> {
-    if is_of_restore(config) && files.read(files::CA_KEY) == Some(keys.authority.key_pem()) {
+    if is_restore_config(config) && files.read(files::CA_KEY) == Some(keys.authority.key_pem()) {
         progress("this host is already configured; keeping its keys");
         return Ok(());
     }
@@ -207,7 +207,7 @@ fn check_resumable(files: &Files<'_>, config: &Table, keys: &ClusterKeys) -> Res
 
 /// Errors: a restore was interrupted here, which a plain `init` would overwrite with its defaults.
 pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Failure> {
-    if files.is_unfinished() && is_of_restore(config) {
+    if files.is_unfinished() && is_restore_config(config) {
         return Err(Failure::error("a restore on this host has not finished")
             .next("repeat `holdfast init --restore`"));
     }

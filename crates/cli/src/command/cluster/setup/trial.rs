@@ -12,7 +12,7 @@ use crate::clock;
 use crate::failure::Failure;
 
 /// Prefix of the directory, inside the data directory, that keeps a trial's data.
-const KEPT: &str = "trial-";
+const TRIAL_DIRECTORY_PREFIX: &str = "trial-";
 
 fn is_configured(files: &Files<'_>) -> bool {
     files.read(CONFIG).is_some_and(|text| text.parse::<Table>().ok() == SAMPLE.parse().ok())
@@ -49,7 +49,7 @@ pub(super) fn retire(files: &Files<'_>) -> Result<(), Failure> {
     if !has_data(files) {
         return Ok(());
     }
-    let kept = files.args.data_dir.join(format!("{KEPT}{}", clock::now().0));
+    let kept = files.args.data_dir.join(format!("{TRIAL_DIRECTORY_PREFIX}{}", clock::now().0));
     progress(&format!("moving the trial agent's data to {}", kept.display()));
     move_data(files, &kept).map_err(|error| {
         Failure::error(format!("cannot move the trial agent's data: {error}"))
@@ -66,7 +66,8 @@ fn move_data(files: &Files<'_>, kept: &Path) -> io::Result<()> {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         let is_in_use =
             files.args.dir.starts_with(&path) || files.args.backup_dir.starts_with(&path);
-        let stays = name.starts_with(KEPT) || ["raft", "lost+found"].contains(&&*name);
+        let stays =
+            name.starts_with(TRIAL_DIRECTORY_PREFIX) || ["raft", "lost+found"].contains(&&*name);
         if !is_in_use && !stays {
             fs::rename(&path, kept.join(&*name))?;
         }

@@ -8,7 +8,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::{failed, files, progress};
 use crate::client::{Client, rpc};
-use crate::command::zones::zone::name_servers::{REPORTING, apply, served};
+use crate::command::zones::zone::name_servers::{ADDRESS_REPORT_TIMEOUT, apply, served};
 pub(super) use crate::command::zones::zone::name_servers::{create, delegation, private_glue};
 use crate::failure::Failure;
 use crate::polling::Polling;
@@ -38,14 +38,14 @@ pub(super) async fn serve(
     let listed = rpc!(client.settle("list the zones"), registry.list_zones(message)).await?;
     let mut zones = Vec::new();
     let mut warnings = Vec::new();
-    let mut polling = Polling::within(REPORTING);
+    let mut polling = Polling::within(ADDRESS_REPORT_TIMEOUT);
     for entry in listed.zones.iter().filter(|entry| entry.copy.is_none()) {
         let name: DnsName = entry.name.parse().map_err(failed)?;
         let Ok(own) = name.child(agent) else { continue };
         let own = NameServer { name: own, addresses: addresses.to_vec() };
         let zone = match entry.follows_members {
-            true => Some(await_derived(client, &name, &own, &mut polling).await?),
-            false => extend_declared(client, &name, &own, members).await?,
+            true => Some(await_derived_name_server(client, &name, &own, &mut polling).await?),
+            false => add_to_declared_name_servers(client, &name, &own, members).await?,
         };
         let Some(zone) = zone else { continue };
         if lacks_name_server(&zone, &own) {
@@ -68,7 +68,7 @@ fn lacks_name_server(zone: &Zone, own: &NameServer) -> bool {
 }
 
 /// Waits until the cluster has added this agent to a zone that follows the members.
-async fn await_derived(
+async fn await_derived_name_server(
     client: &Client,
     name: &DnsName,
     own: &NameServer,
@@ -84,7 +84,7 @@ async fn await_derived(
 }
 
 /// Adds this agent to a declared list that names a member, as earlier releases of `init` wrote it.
-async fn extend_declared(
+async fn add_to_declared_name_servers(
     client: &Client,
     name: &DnsName,
     own: &NameServer,

@@ -19,7 +19,9 @@ use tokio::time::Instant;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use crate::client::{Client, await_certificate_renewal, certificate_serial, passes_over, registry};
+use crate::client::{
+    Client, await_certificate_renewal, certificate_serial, registry, should_try_next_member,
+};
 use crate::command::access;
 use crate::command::failover::service;
 use crate::exit::Exit;
@@ -260,7 +262,7 @@ fn too_slow(every: Duration, ttl: Duration) -> Option<String> {
 async fn open(client: &Client, args: &Args) -> Result<Beats, Failure> {
     let serial = certificate_serial(client);
     let sender = Mutex::new(None);
-    let answers = client.call_harmless("send heartbeats", async |channel| {
+    let answers = client.call_idempotent("send heartbeats", async |channel| {
         let (send, receive) = mpsc::channel(BEATS_IN_FLIGHT);
         send.try_send(args.beat()).map_err(|error| Status::internal(error.to_string()))?;
         let beats = client.request(ReceiverStream::new(receive));
@@ -326,7 +328,8 @@ impl Beats {
             Ok(Ok(None)) => return Ok(Answered::Broken(CLOSED.to_owned())),
             // A stream ends when its token expires, and the next one uses the refreshed login.
             Ok(Err(status))
-                if passes_over(&status) || status.code() == tonic::Code::Unauthenticated =>
+                if should_try_next_member(&status)
+                    || status.code() == tonic::Code::Unauthenticated =>
             {
                 return Ok(Answered::Broken(causes(&status)));
             }

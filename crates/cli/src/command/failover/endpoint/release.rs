@@ -25,7 +25,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let what = format!("release endpoint {name} of {service}");
     let message =
         pb::WatchAuthorizationRequest { service: service.to_string(), endpoint: name.to_string() };
-    let answer = client.call_harmless(&what, async |channel| {
+    let answer = client.call_idempotent(&what, async |channel| {
         let request = client.request(message.clone());
         let mut watch = authorizations(channel).watch_authorization(request).await?;
         let first = watch.get_mut().message().await?;
@@ -62,5 +62,5 @@ pub(crate) async fn send(
         epoch,
     };
     let what = format!("release endpoint {name} of {service}");
-    rpc!(client.call_harmless(&what), authorizations.release_authorization(message)).await
+    rpc!(client.call_idempotent(&what), authorizations.release_authorization(message)).await
 }

@@ -5,7 +5,7 @@ use holdfast_failover::overrides::with_ticket;
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_present::events::sentence;
 use holdfast_present::moves::{MoveKind, traffic_change};
-use holdfast_present::summary::move_of;
+use holdfast_present::summary::move_caused_by_override;
 use holdfast_state::analysis::summary::describe_cause;
 use holdfast_types::ServiceId;
 use holdfast_wire::Convert as _;
@@ -57,7 +57,7 @@ pub(super) async fn latest(
     let before = pb::AuditFilter { last_sequence: Some(record.sequence), ..filter };
     let mut before = newest(client, before).await?.records;
     before.reverse();
-    Ok(describe(record, &before, move_of(line, record), now).unwrap_or_default())
+    Ok(describe(record, &before, move_caused_by_override(line, record), now).unwrap_or_default())
 }
 
 /// Describes the last change from the agent's summary, for when the audit log does not show it.

@@ -24,7 +24,7 @@ const ATTEMPTS: usize = 3;
 /// The rules and outcomes of reasons that belong in the summary, the most important first.
 ///
 /// An empty outcome matches any.
-const NOTED: [(&str, &str); 31] = [
+const SUMMARY_REASONS: [(&str, &str); 31] = [
     ("offline_order", ""),
     ("delivery", "behind"),
     ("authorization", "none"),
@@ -211,7 +211,7 @@ impl Facts {
     }
 
     fn noted(&self) -> impl Iterator<Item = &pb::Reason> {
-        NOTED.into_iter().flat_map(|kind| self.reasons(kind))
+        SUMMARY_REASONS.into_iter().flat_map(|kind| self.reasons(kind))
     }
 
     fn is_between_writers(&self) -> bool {

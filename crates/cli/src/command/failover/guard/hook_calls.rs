@@ -28,7 +28,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 
 /// Time after which an agent counts as unresponsive. It ends each watch sooner.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const AGENT_RESPONSE_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Pause after a request that failed.
 const RETRY_AFTER: Duration = Duration::from_millis(200);
 /// Pause after a watch that the cluster refused.
@@ -47,13 +47,13 @@ pub(super) struct HookRunner<'a> {
 
 impl<'a> HookRunner<'a> {
     pub(super) fn new(args: &'a Args, program: &'a Path, mut client: Client) -> Self {
-        client.hurry(PATIENCE);
+        client.hurry(AGENT_RESPONSE_TIMEOUT);
         Self { args, program, client }
     }
 
     /// Errors: the cluster denies this guard its calls. An unreachable cluster is no error.
     pub(super) async fn check_access(&self) -> Result<(), Failure> {
-        match timeout(PATIENCE, self.watch()).await {
+        match timeout(AGENT_RESPONSE_TIMEOUT, self.watch()).await {
             Ok(Err(failure)) if failure.exit() == Exit::Denied => Err(failure),
             _ => Ok(()),
         }
@@ -114,7 +114,7 @@ impl<'a> HookRunner<'a> {
             service: self.args.service.to_string(),
             endpoint: self.args.name.to_string(),
         };
-        rpc!(client.call_harmless("fetch hook calls"), hooks.watch_guard_calls(message)).await
+        rpc!(client.call_idempotent("fetch hook calls"), hooks.watch_guard_calls(message)).await
     }
 
     async fn change(&self, call: &pb::GuardCall, change: Change) -> Result<(), Failure> {
@@ -128,7 +128,7 @@ impl<'a> HookRunner<'a> {
             change: Some(change),
         };
         let changed =
-            rpc!(client.call_harmless("update a hook call"), hooks.change_guard_call(message));
+            rpc!(client.call_idempotent("update a hook call"), hooks.change_guard_call(message));
         changed.await.map(drop)
     }
 
@@ -195,7 +195,9 @@ impl<'a> HookRunner<'a> {
 /// Returns the first calls whose ids differ from these; `None` once the watch has ended.
 async fn first_difference(mut changes: Changes, known: &[u64]) -> Option<Vec<pb::GuardCall>> {
     let opened = Instant::now();
-    while let Ok(Ok(Some(change))) = timeout_at(opened + PATIENCE, changes.message()).await {
+    while let Ok(Ok(Some(change))) =
+        timeout_at(opened + AGENT_RESPONSE_TIMEOUT, changes.message()).await
+    {
         if change.calls.iter().map(|call| &call.id).ne(known) {
             return Some(change.calls);
         }

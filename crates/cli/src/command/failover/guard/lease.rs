@@ -151,7 +151,7 @@ impl Lease {
             endpoint: args.name.to_string(),
         };
         client.begin_again();
-        let answer = client.call_harmless("renew the lease", async |channel| {
+        let answer = client.call_idempotent("renew the lease", async |channel| {
             let (sent, request) = (uptime(), client.request(message.clone()));
             let answer = authorizations(channel).renew_authorization(request).await?;
             Ok(answer.map(|answer| (sent, answer)))
@@ -195,7 +195,7 @@ impl Lease {
             let presented = certificate_serial(&client);
             let what = "watch the lease";
             let opened =
-                rpc!(client.call_harmless(what), authorizations.watch_authorization(message));
+                rpc!(client.call_idempotent(what), authorizations.watch_authorization(message));
             // The renewals meet the same problems, and tell them.
             let opened = opened.await;
             let reopens_at = Instant::now() + LEAST_PAUSE.1;

@@ -20,11 +20,11 @@ use crate::failure::Failure;
 use crate::session::Outcome;
 
 /// The variable in which the child finds the process id of its parent.
-pub(super) const VARIABLE: &str = "HOLDFAST_GUARD_PARENT";
+pub(super) const PARENT_PID_VARIABLE: &str = "HOLDFAST_GUARD_PARENT";
 
 /// Returns `true` in the child, which from now on dies with its parent. Errors: that has exited.
 pub(super) fn attach() -> Result<bool, Failure> {
-    let Ok(parent) = std::env::var(VARIABLE) else { return Ok(false) };
+    let Ok(parent) = std::env::var(PARENT_PID_VARIABLE) else { return Ok(false) };
     let is_attached = set_parent_process_death_signal(Some(Signal::KILL)).is_ok()
         && parent.parse() == Ok(Pid::as_raw(getppid()));
     if is_attached { Ok(true) } else { Err(Failure::error("the guard's parent has exited")) }
@@ -45,7 +45,7 @@ pub(super) async fn run(args: &Args, hook: &Path, client: Client) -> Outcome {
     let mut command = Command::new("/proc/self/exe");
     command.arg0("holdfast").args(std::env::args_os().skip(1));
     let mut child =
-        command.env(VARIABLE, std::process::id().to_string()).spawn().map_err(cannot)?;
+        command.env(PARENT_PID_VARIABLE, std::process::id().to_string()).spawn().map_err(cannot)?;
     // A daemon that a hook leaves behind must not keep the lock.
     fcntl_setfd(&lock, FdFlags::CLOEXEC).map_err(|error| cannot(error.into()))?;
     tokio::select! {

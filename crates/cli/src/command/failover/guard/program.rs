@@ -148,7 +148,7 @@ impl Running {
         let mut command = keeper::command(millis(until), args.signal, &args.command);
         command
             .stdin(OwnedFd::from(theirs))
-            .env_remove(super::parent::VARIABLE)
+            .env_remove(super::parent::PARENT_PID_VARIABLE)
             .env("HOLDFAST_SERVICE", args.service.to_string())
             .env("HOLDFAST_GUARD", args.name.as_str())
             .env("HOLDFAST_ROLE", if grant.is_some() { "writer" } else { "standby" })

@@ -20,11 +20,11 @@ pub(super) async fn run(
     let mut change = plan(args, &before)?;
     if change.steps.is_empty() {
         traffic::verify(&before, &change)?;
-        let nothing = Description::of_steps(&change, Vec::new());
+        let nothing = Description::from_client_steps(&change, Vec::new());
         return session.finish(&report::outcome(&before, &before, &nothing, common.dry_run));
     }
     let dns = preview::dns_changes(client, &before, &change, common).await?;
-    let preview = Description::of_steps(&change, dns);
+    let preview = Description::from_client_steps(&change, dns);
     if common.dry_run {
         let printed = session.finish(&report::preview(&before, &preview, common.lower_ttl));
         traffic::predict(&before, &change)?;
@@ -39,7 +39,7 @@ pub(super) async fn run(
         }
     }
     let after = execute::run(client, &before, &change, common).await?;
-    let done = Description::of_steps(&change, preview.dns);
+    let done = Description::from_client_steps(&change, preview.dns);
     session.finish(&report::outcome(&before, &after, &done, false))
 }
 

@@ -30,7 +30,7 @@ pub(super) async fn follow(
     loop {
         client.begin_again();
         let message = pb::GetRunRequest { id, ..Default::default() };
-        let looked = rpc!(client.call_harmless(&what), plans.get_run(message));
+        let looked = rpc!(client.call_idempotent(&what), plans.get_run(message));
         match looked.await {
             Ok(answer) => {
                 news(&answer.steps, &mut told).iter().for_each(|line| note(line));

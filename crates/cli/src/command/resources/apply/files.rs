@@ -7,7 +7,7 @@ use std::fmt;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_apply::{arranged, name_of};
+use holdfast_apply::{name_of, sort_by_dependency};
 use serde::de::IgnoredAny;
 
 use crate::failure::Failure;
@@ -239,7 +239,7 @@ fn is_left_behind(file: &Path) -> bool {
 
 /// The documents in the order in which they are sent. Errors: a name is declared twice.
 fn in_order(documents: Vec<Source>) -> Result<Vec<Manifest>, Failure> {
-    let ordered = arranged(documents, |(document, _)| document);
+    let ordered = sort_by_dependency(documents, |(document, _)| document);
     let mut known = BTreeMap::new();
     for (document, from) in &ordered {
         let (kind, name) = name_of(document);

@@ -174,7 +174,7 @@ pub(super) fn intended(documents: &[Manifest]) -> Page {
         Manifest::Resource(one) => lints::of_resource(one),
     });
     Page::line(json!({ "documents": data }), format!("{}\nnothing was sent", lines.join("\n")))
-        .warnings(doubts.chain(lints::of_label_names(documents)))
+        .warnings(doubts.chain(lints::label_name_warnings(documents)))
 }
 
 #[cfg(test)]

@@ -26,7 +26,7 @@ pub(super) async fn submit(
     let (kind, name) = documents.first().map(name_of).unwrap_or_default();
     let what = format!("apply {kind} {name}");
     // After a response, `client` would wait for a missing quorum instead of reporting it.
-    let probe = client.unanswered_copy().about(None);
+    let probe = client.clone_without_response_history().about(None);
     let seen = match rpc!(probe.call(&what), cluster.get_cluster(pb::GetClusterRequest::default()))
         .await
     {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use holdfast_apply::lints::without_target;
-use holdfast_manifest::lints::MAX_ASKED;
+use holdfast_manifest::lints::MAX_NAME_LOOKUPS;
 use holdfast_types::DnsName;
 use holdfast_types::spec::Zone;
 use holdfast_wire::pb::v1 as pb;
@@ -47,12 +47,12 @@ async fn a_target_that_nobody_declares_is_told_with_the_name_that_clients_ask_fo
     );
     let name: DnsName = "shop.example.test".parse().expect("a name");
     let services = BTreeSet::from([&name]);
-    let mut left = MAX_ASKED;
+    let mut left = MAX_NAME_LOOKUPS;
     let told = without_target(&client, &zone, &services, &mut left).await;
     let expected = "zone example.test: the MX record of example.test points to mial.example.test, which does \
          not exist; correct it, or define mial.example.test";
     assert_eq!(told, [expected]);
-    assert_eq!(left, MAX_ASKED - 2);
+    assert_eq!(left, MAX_NAME_LOOKUPS - 2);
     let mut one = 1;
     let told = without_target(&client, &zone, &services, &mut one).await;
     assert_eq!((told, one), (Vec::new(), 0), "only dynamic.example.test is asked for");
@@ -64,7 +64,7 @@ async fn nobody_is_asked_again_after_an_error() {
     let (session, _) = command(&[member], "status");
     let client = session.client().expect("it can be asked");
     let zone = zone("{ name: \"@\", type: MX, data: 10 mial }");
-    let mut left = MAX_ASKED;
+    let mut left = MAX_NAME_LOOKUPS;
     assert_eq!(without_target(&client, &zone, &BTreeSet::new(), &mut left).await, [""; 0]);
     assert_eq!(left, 0);
 }

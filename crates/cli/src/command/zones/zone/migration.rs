@@ -55,7 +55,7 @@ async fn list(
     let consistency = pb::Consistency::Linearizable.into();
     let message = pb::ListRegionGroupsRequest { consistency, group: 0, with_services };
     let what = "list the owners of zones";
-    rpc!(client.call_harmless(what), regions.list_region_groups(message)).await
+    rpc!(client.call_idempotent(what), regions.list_region_groups(message)).await
 }
 
 /// Moves a zone to another group, and waits until it has arrived.

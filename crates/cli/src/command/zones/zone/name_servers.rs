@@ -21,7 +21,7 @@ use crate::session::{Outcome, Session};
 /// TTL of a new zone, as in a manifest that sets none.
 const TTL: Duration = Duration::from_secs(300);
 /// Time in which a new member reports its DNS addresses.
-pub(crate) const REPORTING: Duration = Duration::from_secs(10);
+pub(crate) const ADDRESS_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Arguments of `zone name-servers`.
 #[derive(Debug, clap::Args)]
@@ -85,7 +85,7 @@ pub(crate) async fn create(client: &Client, name: &DnsName) -> Result<Zone, Fail
     let known = super::list(&client.apart(), false).await?.zones;
     if !known.iter().any(|zone| zone.name == name.as_str()) {
         let zone = empty(name)?;
-        let mut polling = Polling::within(REPORTING);
+        let mut polling = Polling::within(ADDRESS_REPORT_TIMEOUT);
         // A new group refuses it until one of its agents has reported an address.
         while !polling.is_over()
             && let Err(failure) = apply(&client.apart(), &zone, 0, true).await
@@ -136,7 +136,7 @@ pub(crate) fn served(answer: &pb::GetZoneResponse) -> Result<Zone, Failure> {
 }
 
 /// Whether two zones have the same NS and glue records, in any order.
-pub(super) fn are_same(one: &Zone, other: &Zone) -> bool {
+pub(super) fn have_same_name_servers(one: &Zone, other: &Zone) -> bool {
     BTreeSet::from_iter(delegation(one)) == BTreeSet::from_iter(delegation(other))
 }
 

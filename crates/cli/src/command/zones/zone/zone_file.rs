@@ -82,7 +82,7 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
         let served = name_servers::served(&stored)?;
         let stored: Zone = export::decode("zone", stored.zone)?;
         // The import of an export must not freeze the list.
-        if stored.follows_members() && name_servers::are_same(&served, &zone) {
+        if stored.follows_members() && name_servers::have_same_name_servers(&served, &zone) {
             zone.name_servers.clear();
         }
         zone = Zone {

@@ -4,7 +4,7 @@ use crate::attribution::Stop;
 use crate::kind::database::{misconfigured, overloaded, printable, unhealthy, unwritable};
 
 /// PgBouncer gives this SQLSTATE to all its errors and to those that it forwards, so only their texts differ.
-const POOLER: &str = "08P01";
+const PGBOUNCER_SQLSTATE: &str = "08P01";
 const ACCOUNT_TEXTS: &[&str] = &[
     "authentication failed",
     "certificate",
@@ -42,8 +42,8 @@ pub(super) fn server_error(body: &[u8]) -> Stop {
         || matches!(&*field(b'F'), "fd.c" | "buffile.c")
         || matches!(&*routine, "write_item" | "write_relcache_init_file");
     match &*code {
-        POOLER if mentions(ACCOUNT_TEXTS) => misconfigured(detail),
-        POOLER if mentions(OVERLOAD_TEXTS) => overloaded(detail),
+        PGBOUNCER_SQLSTATE if mentions(ACCOUNT_TEXTS) => misconfigured(detail),
+        PGBOUNCER_SQLSTATE if mentions(OVERLOAD_TEXTS) => overloaded(detail),
         // The role's own connection limit, temp_file_limit and timeouts.
         "53300" if routine == "InitializeSessionUserId" => misconfigured(detail),
         "53400" | "57014" | "57P05" => misconfigured(detail),

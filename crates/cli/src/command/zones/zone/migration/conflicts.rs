@@ -53,7 +53,7 @@ pub(super) fn check_services(
 pub(super) async fn keys_of(client: &Client) -> Result<Vec<String>, Failure> {
     let message = pb::ListTsigKeysRequest { consistency: pb::Consistency::Linearizable.into() };
     let what = "list TSIG keys";
-    let answer = rpc!(client.call_harmless(what), registry.list_tsig_keys(message)).await?;
+    let answer = rpc!(client.call_idempotent(what), registry.list_tsig_keys(message)).await?;
     Ok(answer.keys.into_iter().map(|key| key.name).collect())
 }
 
