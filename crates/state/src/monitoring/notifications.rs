@@ -209,19 +209,10 @@ impl State {
         let stand_in = group.is_about_receivers().then(|| self.first_working_receiver());
         let situation = Situation {
             stand_in: stand_in.flatten(),
-            is_own_page: key.is_own_page() && !self.waits_for_region(group, state),
+            is_own_page: key.is_own_page(),
             ..self.alert_situation()
         };
         group.due(&state.unwrap_or(&no_state).told, situation)
-    }
-
-    /// Returns `true` if an unsent page is part of a large outage, and so takes the whole group wait.
-    ///
-    /// Deciding thousands of services can delay `RegionDown` beyond the usual wait of a page.
-    fn waits_for_region(&self, page: &AlertGroup, state: Option<&GroupState>) -> bool {
-        let mut alerts = page.alerts.iter().filter_map(|key| self.data.alerts.get(key));
-        state.is_none_or(|state| state.told.is_empty())
-            && alerts.any(|alert| self.index.alerts.is_in_large_outage(alert))
     }
 
     pub(super) fn alert_situation(&self) -> Situation<'_> {
@@ -247,8 +238,7 @@ impl State {
 mod tests {
     use alloc::format;
 
-    use holdfast_ops::alert::{Labels, OutsideAlert, OutsideReport, Severity};
-    use holdfast_ops::resource::Resource;
+    use holdfast_ops::alert::{Labels, OutsideAlert, OutsideReport};
     use holdfast_types::time::Timestamp;
 
     use super::*;
@@ -270,25 +260,6 @@ mod tests {
     fn told(state: &State) -> usize {
         let letters = state.snapshot().outbox.places.values();
         letters.filter_map(|place| Some(place.letter.as_ref()?.firing.len())).sum()
-    }
-
-    #[test]
-    fn only_the_pages_of_a_large_outage_take_the_group_wait() {
-        let mut state = with_route(Timestamp(1));
-        let route = serde_json::json!({ "receiver": "chat" });
-        let spec = ResourceSpec::read(ResourceKind::AlertRoute, route).expect("valid");
-        let resource = Resource { name: ResourceName::new("chat").expect("valid"), spec };
-        apply(&mut state, Timestamp(1), Command::ApplyResource { resource, if_revision: None });
-        for number in 0..1002 {
-            let region = if number == 0 { "us" } else { "eu" };
-            let mut alert = Alert::new(Severity::Critical, Labels::default(), (Timestamp(1), 1));
-            alert.causes.push(AlertKey::new("RegionDown", region));
-            state.put_alert(&AlertKey::new("ServiceDown", &format!("s{number}")), alert);
-        }
-        for (at, pages) in [(1, 0), (6_000, 1), (31_000, 1002)] {
-            apply(&mut state, Timestamp(at), Command::AdvanceTime);
-            assert_eq!(told(&state), pages, "{at}");
-        }
     }
 
     #[test]
