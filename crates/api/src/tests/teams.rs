@@ -3,6 +3,7 @@
 use holdfast_ops::resource::ResourceKind;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::audit_service_client::AuditServiceClient;
+use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::explain_service_client::ExplainServiceClient;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -85,6 +86,35 @@ async fn listings_have_other_teams_only_without_the_limit() {
             let code = explain.run_check(probe).await.expect_err("it has no prober").code();
             assert_eq!(code != Code::PermissionDenied, is_read, "{id}");
         }
+    }
+}
+
+#[tokio::test]
+async fn probe_sources_require_permission_to_read_all_services() {
+    let authority = authority("demo");
+    let node = secured(&authority).await;
+    closed(&node, &authority).await;
+    let mut shop = pb::Service { id: "apples/shop".into(), ..service("apples") };
+    for (pool, ip) in shop.pools.iter_mut().zip(["127.0.0.2", "127.0.0.3"]) {
+        pool.endpoints[0].address = Some(pb::endpoint::Address::Ip(ip.into()));
+    }
+    let mut root = RegistryServiceClient::new(person(&node, &authority, "root").await);
+    root.apply_zone(apply_zone()).await.expect("root may");
+    root.apply_service(apply(shop)).await.expect("root may");
+    bind(&node, "limited", "user:ann", true);
+    bind(&node, "unlimited", "user:bob", false);
+
+    for (user, with_probe_sources, expected) in [
+        ("root", true, "127.0.0.1"),
+        ("root", false, ""),
+        ("bob", true, "127.0.0.1"),
+        ("ann", true, ""),
+        ("unbound", true, ""),
+    ] {
+        let mut client = ClusterServiceClient::new(person(&node, &authority, user).await);
+        let request = pb::GetClusterRequest { with_probe_sources, ..Default::default() };
+        let cluster = client.get_cluster(request).await.expect("anybody may").into_inner();
+        assert_eq!(cluster.probe_sources.join(" "), expected, "{user}, {with_probe_sources}");
     }
 }
 
