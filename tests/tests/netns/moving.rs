@@ -55,7 +55,7 @@ fn a_zone_moves_to_a_region_fails_over_there_and_moves_back() -> Result<()> {
         ensure!(refused.code == 3 && refused.stderr.contains("region add eu"), "{refused:?}");
         scene.form_group("eu")?;
         let part = scene.cluster.cli(&["zone", "move", NAME, "--to", "eu"])?;
-        ensure!(part.code == 3 && part.stderr.contains("moves as a whole"), "{part:?}");
+        ensure!(part.code == 3 && part.stderr.contains("which uses the name"), "{part:?}");
         let first = epoch(scene)?;
         move_under_load(scene, "eu", scene.eu.address())?;
         check_words(scene)?;

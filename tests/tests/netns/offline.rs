@@ -201,7 +201,7 @@ fn what_an_agent_does_while_it_is_cut_off_survives_restarts_and_is_recorded_once
         refused(scene, &format!("holdfast override clear 7 {program}"), "has no role")?;
 
         let said = reader(scene).does(&format!("{PIN} --for 1h"))?;
-        ensure!(said.matches("has a quorum").count() == 2, "{said}");
+        ensure!(said.matches("has a quorum: set the override there").count() == 2, "{said}");
         scene.cluster.kill9(0)?;
         scene.cluster.start_node(0)?;
         let first = poll::until("its first answer", LIMIT, || scene.cluster.ask(0, NAME))?;
