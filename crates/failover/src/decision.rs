@@ -77,6 +77,16 @@ impl FamilyAnswer {
 }
 
 impl Selection {
+    /// Returns the pool to report as serving: the active pool, unless the all-down policy
+    /// answers only with the endpoints of one other pool.
+    pub fn reported_pool(&self) -> Option<&PoolName> {
+        let active = self.active.as_ref()?;
+        let is_only_pool = |pool: &&PoolName| {
+            self.basis == Basis::AllDown && self.served.iter().all(|one| one.pool == **pool)
+        };
+        self.served.first().map(|first| &first.pool).filter(is_only_pool).or(Some(active))
+    }
+
     /// Returns `true` if clients get the same answer; of the basis, only shares matter.
     pub fn same_answer(&self, other: &Self) -> bool {
         self.active == other.active
@@ -565,6 +575,19 @@ mod tests {
             weight: 1,
         });
         Selection { served: served.collect(), ..Selection::default() }
+    }
+
+    #[test]
+    fn an_all_down_answer_from_one_pool_is_reported_as_that_pool() {
+        let us = PoolName::new("us").expect("a label");
+        let mut answer = Selection { basis: Basis::AllDown, ..selection(&[1, 2]) };
+        assert_eq!(answer.reported_pool(), None);
+        answer.active = Some(us.clone());
+        assert_eq!(answer.reported_pool().map(PoolName::as_str), Some("eu"));
+        answer.served[1].pool = us.clone();
+        assert_eq!(answer.reported_pool(), Some(&us));
+        answer.served.clear();
+        assert_eq!(answer.reported_pool(), Some(&us));
     }
 
     #[test]

@@ -185,7 +185,7 @@ fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::Servic
         id: spec.id.to_string(),
         dns_name: if spec.dns.is_nameless() { String::new() } else { spec.dns.name.to_string() },
         policy: policy.to_owned(),
-        active: status.selection.active.as_ref().map(ToString::to_string),
+        active: status.selection.reported_pool().map(ToString::to_string),
         basis: status.selection.basis.to_proto(),
         refused: status.selection.refused || grant.is_some_and(|grant| grant.active().is_none()),
         writer: status.writer.as_deref().map(holdfast_wire::convert::writer_status),

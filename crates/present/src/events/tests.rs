@@ -24,6 +24,16 @@ fn served(pool: &str, endpoint: &str) -> Option<pb::Selection> {
 }
 
 #[test]
+fn an_all_down_answer_names_the_pool_of_its_endpoints() {
+    let fallback = served("us", "e2").map(|selection| pb::Selection {
+        active: Some("eu".into()),
+        basis: pb::Basis::AllDown.into(),
+        ..selection
+    });
+    assert_eq!(sentence::answer(fallback.as_ref()), "pool us (e2)");
+}
+
+#[test]
 fn a_move_onto_what_is_down_names_the_policy_that_chose() {
     let after =
         served("us", "e2").map(|after| pb::Selection { basis: pb::Basis::AllDown as i32, ..after });

@@ -88,7 +88,8 @@ impl<'a> Summarizer<'a> {
 fn away_from(status: &ServiceStatus) -> Option<&PoolName> {
     let mut pools = status.spec.pools.iter().filter(|pool| !pool.endpoints.is_empty());
     let preferred = pools.clone().min_by_key(|pool| pool.priority)?;
-    let active = pools.find(|pool| Some(&pool.name) == status.selection.active.as_ref())?;
+    let reported = status.selection.reported_pool()?;
+    let active = pools.find(|pool| pool.name == *reported)?;
     (preferred.priority < active.priority).then_some(&preferred.name)
 }
 
