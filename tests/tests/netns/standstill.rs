@@ -67,7 +67,7 @@ fn expire_certificate(cluster: &Cluster) -> Result<()> {
 
 /// Gives the hurt agent a new certificate, as the runbook says.
 fn renew_by_the_runbook(cluster: &Cluster) -> Result<()> {
-    let [renew] = RUNBOOK.commands("Renew it")?;
+    let [_, _, renew] = RUNBOOK.commands("Renew it")?;
     let renew = renew.replace("NAME", &cluster.nodes()[HURT].name);
     ca(&cluster.pki, &renew.split(' ').skip(2).collect::<Vec<_>>())?;
     Ok(())
