@@ -283,8 +283,11 @@ fn a_service_leaves_dns_and_returns_while_its_url_is_served_over_tls() -> Result
         let said = cluster.cli(&["explain", NAME])?.ok()?;
         ensure!(said.contains("external service shop"), "{said}");
         ensure!(cluster.replace_node(0)?, "the agent was not replaced");
-        ensure!(get(cluster, "?token=test")? == served, "the decision or its epoch changed");
+        // The decision is marked as stale until the new process has reached a quorum.
+        let first = get(cluster, "?token=test")?.replace(r#","stale":true"#, "");
+        ensure!(first == served, "the decision changed from {served} to {first}");
         cluster.await_ready()?;
+        poll::until_equal("a current decision", LIMIT, &served, || get(cluster, "?token=test"))?;
         scene.declare_shop()
     })
 }
