@@ -10,6 +10,7 @@ use holdfast_client::Client;
 use holdfast_client::failure::Failure;
 use holdfast_client::stubs::{registry, resources};
 use holdfast_manifest::Manifest;
+use holdfast_manifest::key_names::manifest_path;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_state::log::command::RefusalCause;
 use holdfast_types::spec::{Service, Zone};
@@ -402,7 +403,9 @@ async fn service(
             _ => registry(channel).apply_service(request).await,
         }
     });
-    let response = answer.await?.value;
+    let with_manifest_key =
+        |failure: Failure| failure.rename_field(|field| manifest_path(service, field));
+    let response = answer.await.map_err(with_manifest_key)?.value;
     Ok(service_result(client, service, response))
 }
 

@@ -157,6 +157,17 @@ impl Failure {
         failure
     }
 
+    /// Gives the invalid field another name, in the message too, if `rename` returns one.
+    pub fn rename_field(mut self, rename: impl FnOnce(&str) -> Option<String>) -> Self {
+        if let Some(field) = self.0.field.clone()
+            && let Some(name) = rename(&field)
+        {
+            self.0.message = self.0.message.replacen(field.as_str(), &name, 1);
+            self.0.field = Some(name);
+        }
+        self
+    }
+
     /// The next step; the first one given stays.
     pub fn next(mut self, next: impl Into<String>) -> Self {
         self.0.next.get_or_insert(next.into());
@@ -492,6 +503,17 @@ mod tests {
         let expected = "error: it stopped\n  done:    zone a.test\n  refused: shop\n  \
                         next:    holdfast doctor";
         assert_eq!(failure.to_string(), expected);
+    }
+
+    #[test]
+    fn a_field_is_renamed_in_the_message_too() {
+        let details = ErrorDetails::with_bad_request_violation("expect_data", "too long");
+        let status =
+            Status::with_error_details(Code::InvalidArgument, "expect_data: too long", details);
+        let failure = Failure::refused("apply shop", &status)
+            .rename_field(|field| Some(field.replace('_', ".")));
+        assert_eq!(failure.message(), "cannot apply shop: expect.data: too long");
+        assert_eq!(failure.field(), Some("expect.data"));
     }
 
     #[test]

@@ -24,6 +24,7 @@ mod error;
 mod guards;
 mod indent;
 pub mod json;
+pub mod key_names;
 mod kinds;
 pub mod lints;
 mod metadata;

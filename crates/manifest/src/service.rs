@@ -17,6 +17,7 @@ use super::admission::AdmissionForm;
 use super::check::CheckForm;
 use super::context::{self, DependencyForm, OwnerForm};
 use super::duration::Span;
+use super::key_names::with_manifest_path;
 use super::policy::PolicyForm;
 use super::resilience::{self, ObjectivesForm, RedundancyForm};
 use super::slos::{self, SloForm};
@@ -303,7 +304,7 @@ impl ServiceForm {
             }
             .into(),
         };
-        service.validate()?;
+        service.validate().map_err(|error| with_manifest_path(&service, error))?;
         Ok(service)
     }
 }

@@ -1,5 +1,6 @@
 //! Refuses, without a cluster, a check that `apply` would refuse because no endpoint can pass it.
 
+use holdfast_manifest::key_names::with_manifest_path;
 use holdfast_types::spec::{Check, Service};
 use holdfast_types::stored::needed_for;
 use holdfast_wire::wording::reworded;
@@ -19,6 +20,7 @@ pub(crate) fn validate_probe(service: &Service, check: &Check) -> Result<(), Fai
     }
     let subjects: Vec<_> = service.endpoints().map(|(_, one)| check.subject(one)).collect();
     holdfast_probe::possible(check, &subjects).map_err(|error| {
+        let error = with_manifest_path(service, error);
         Failure::error(format!("service {}: {}", service.id, reworded(&error.to_string())))
             .next("correct the manifest; nothing was sent")
     })
@@ -56,6 +58,14 @@ mod tests {
             assert!(message.starts_with("service shop: checks[tcp]."), "{message}");
             assert!(message.contains(cause), "{message}");
         }
+    }
+
+    #[test]
+    fn an_invalid_pattern_is_refused_under_its_manifest_key() {
+        let check =
+            "type: transaction, steps: [{ name: a, type: http, expect: { body_matches: '(' } }]";
+        let message = refusal(check).expect("an unclosed group");
+        assert!(message.contains("checks[tcp].steps[a].expect.body_matches"), "{message}");
     }
 
     #[test]
