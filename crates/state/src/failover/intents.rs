@@ -197,7 +197,7 @@ impl ServiceState {
         let has_ended =
             by.is_some_and(|(it, has_ended)| has_ended && it.owner != IntentOwner::Failback);
         let by = by.map(|(record, _)| record.clone());
-        let from = from.active.clone();
+        let from = from.reported_pool().cloned();
         self.guidance.last_move = Some(Box::new(LastMove { cause, from, by, has_ended }));
     }
 }
