@@ -57,7 +57,7 @@ impl Answers {
     }
 
     /// Returns the epoch of the service that DNS answers at a name; 0 if there is none.
-    pub fn epoch_at(&self, name: &DnsName) -> Epoch {
+    pub fn epoch_for_name(&self, name: &DnsName) -> Epoch {
         let Some(here) = self.names.get(name) else { return Epoch::default() };
         if here.service.is_none() || here.epoch != Epoch::default() {
             return here.epoch;

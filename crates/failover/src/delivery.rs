@@ -147,7 +147,7 @@ impl DeliveryReport {
     }
 
     /// Returns the obstacle as it is stored.
-    pub fn stored_obstacle(&self) -> Option<&str> {
+    pub fn truncated_error_text(&self) -> Option<&str> {
         self.obstacle.as_deref().map(truncate_text)
     }
 }
@@ -379,6 +379,6 @@ impl Delivery {
             }
             None => !self.is_delivered() || self.ttl != report.ttl,
         };
-        differs || self.obstacle.as_deref() != report.stored_obstacle()
+        differs || self.obstacle.as_deref() != report.truncated_error_text()
     }
 }

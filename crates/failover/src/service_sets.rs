@@ -166,7 +166,7 @@ impl<'a> SetBuilder<'a> {
     }
 
     /// Returns the endpoints that the policy gives to at least one client of an address family.
-    pub(crate) fn reachable<'s>(
+    pub(crate) fn reachable_endpoints<'s>(
         &self,
         served: &'s [Served],
         family: Option<AddressFamily>,

@@ -125,7 +125,7 @@ impl Writer {
     }
 
     /// Returns `true` if the endpoint is down, and a failover is not the remedy.
-    pub fn is_kept(&self) -> bool {
+    pub fn is_down_without_failover(&self) -> bool {
         self.diagnosis.is_some_and(|it| it.fault.rule().remedy != Remedy::FailOver)
     }
 

@@ -18,7 +18,7 @@ use crate::query;
 pub(crate) const METHOD: &str = "holdfast.v1.ResourceService.ApplyManifests";
 
 /// Reads the request message, or a manifest file with the other fields in the query.
-pub(crate) fn message(
+pub(crate) fn parse_request(
     input: MessageDescriptor,
     head: &Parts,
     body: &[u8],

@@ -44,7 +44,7 @@ pub(crate) async fn message(
         }
         true => return Err(ApiError::invalid("body", "GET takes query parameters; use POST")),
         false if method.rpc.full_name() == manifests::METHOD => {
-            return manifests::message(input, head, body);
+            return manifests::parse_request(input, head, body);
         }
         false if query.is_empty() => json::parse(input, body)?,
         false => return Err(ApiError::invalid("query", "POST takes its fields in the body")),

@@ -76,7 +76,7 @@ async fn follow_rotation(group: &Group, material: &TlsMaterial, file: &Path) -> 
     let bundle = material.authorities();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
     let is_successor = |ca: &&CertificateFacts| {
-        material.signer().precedes(ca, bundle) && ca.is_authority_of(cluster)
+        material.signer().is_earlier_in_bundle(ca, bundle) && ca.is_authority_of(cluster)
     };
     let Some(successor) = bundle.iter().rfind(is_successor) else { return false };
     let members = group.status().borrow().members.clone();
@@ -139,13 +139,16 @@ async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), S
         return Err("the new certificate does not match this agent's key, name or CA".to_owned());
     }
     let bundle = material.authorities();
-    if bundle.iter().any(|ca| ca.precedes(material.signer(), bundle) && new.is_signed_by(ca))
+    if bundle
+        .iter()
+        .any(|ca| ca.is_earlier_in_bundle(material.signer(), bundle) && new.is_signed_by(ca))
         && !new.is_signed_by(material.signer())
     {
         return Err("the agent has the key of an older CA; copy the new ca.key to it".to_owned());
     }
-    let has_newer_ca =
-        bundle.iter().any(|ca| material.signer().precedes(ca, bundle) && new.is_signed_by(ca));
+    let has_newer_ca = bundle
+        .iter()
+        .any(|ca| material.signer().is_earlier_in_bundle(ca, bundle) && new.is_signed_by(ca));
     if new.ends <= old.ends && !has_newer_ca {
         return Err("the CA expires soon; replace it with `holdfast ca rotate`".to_owned());
     }

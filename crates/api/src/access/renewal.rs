@@ -110,7 +110,9 @@ fn client_terms(
     let signer = bundle
         .iter()
         .filter(|one| {
-            **one == own || one.is_authority_of(authority.cluster()) && one.precedes(&own, bundle)
+            **one == own
+                || one.is_authority_of(authority.cluster())
+                    && one.is_earlier_in_bundle(&own, bundle)
         })
         .find(|one| shown.is_signed_by(one))
         .ok_or_else(|| {

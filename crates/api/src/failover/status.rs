@@ -134,8 +134,12 @@ impl<'a> Lines<'a> {
 
     /// Like [`Self::line`], but with the full summary.
     pub(crate) fn full_line(&self, status: &ServiceStatus, with_details: bool) -> pb::ServiceLine {
-        let summary =
-            summary::encode_full(&self.summarizer.summarize(status), self.view, status, self.now);
+        let summary = summary::encode_full_summary(
+            &self.summarizer.summarize(status),
+            self.view,
+            status,
+            self.now,
+        );
         pb::ServiceLine { summary: Some(summary), ..self.line(status, with_details) }
     }
 
@@ -145,7 +149,7 @@ impl<'a> Lines<'a> {
         pb::ServiceLine {
             windows: self.windows.covering(&status.spec).iter().map(ToString::to_string).collect(),
             details: with_details.then(|| details(self.view, status, overrides)),
-            summary: Some(summary::encode_brief(&self.summarizer.summarize(status))),
+            summary: Some(summary::encode_brief_summary(&self.summarizer.summarize(status))),
             expired_leases: expired_leases(status),
             flapping: flapping(status, self.now),
             ..line(self.view, status, overrides)

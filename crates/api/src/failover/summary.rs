@@ -15,7 +15,7 @@ use holdfast_wire::pb::v1 as pb;
 use crate::server::services::count;
 
 /// Returns a summary without free text, which a list would repeat for thousands of services.
-pub(super) fn encode_brief(summary: &ServiceSummary<'_>) -> pb::ServiceSummary {
+pub(super) fn encode_brief_summary(summary: &ServiceSummary<'_>) -> pb::ServiceSummary {
     let obstacles = &summary.failover.obstacles;
     pb::ServiceSummary {
         serving_pools: names(&summary.serving_pools),
@@ -32,13 +32,13 @@ pub(super) fn encode_brief(summary: &ServiceSummary<'_>) -> pb::ServiceSummary {
 }
 
 /// Returns a summary with all its fields.
-pub(super) fn encode_full(
+pub(super) fn encode_full_summary(
     summary: &ServiceSummary<'_>,
     view: &View,
     status: &ServiceStatus,
     now: Timestamp,
 ) -> pb::ServiceSummary {
-    let brief = encode_brief(summary);
+    let brief = encode_brief_summary(summary);
     let last_move = summary.last_move.map(|last| pb::MoveSummary {
         at_ms: status.selected_at.0,
         cause: last.cause.to_proto(),

@@ -82,7 +82,7 @@ impl DnsService for Dns {
             index: answers.index,
             generation: answers.generation,
             service: service.unwrap_or_default(),
-            epoch: answers.epoch_at(&name).0,
+            epoch: answers.epoch_for_name(&name).0,
             scope: answer.scope.into(),
             steps,
             signed: zone.is_some(),
@@ -240,7 +240,7 @@ fn dumped(
     pb::NameAnswers {
         name: name.to_string(),
         service: here.service.as_ref().map(ToString::to_string).unwrap_or_default(),
-        epoch: answers.epoch_at(name).0,
+        epoch: answers.epoch_for_name(name).0,
         refused: withheld || here.refused,
         records: records.collect(),
     }

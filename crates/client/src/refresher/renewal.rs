@@ -99,8 +99,8 @@ impl Renewal {
     ) -> Result<(), Failure> {
         let material = self.files.material();
         let bundle = material.authorities();
-        let is_superseded =
-            agents_signer.is_some_and(|newer| material.signer().precedes(newer, bundle));
+        let is_superseded = agents_signer
+            .is_some_and(|newer| material.signer().is_earlier_in_bundle(newer, bundle));
         let is_due = is_superseded || material.certificate().renewal_starts() <= crate::now();
         let is_paused = self.failed_at.is_some_and(|at| at.elapsed() < self.pause);
         if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
@@ -168,7 +168,9 @@ fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<Cert
         return trusted.to_vec();
     }
     let is_retired = |one: &CertificateFacts| {
-        one.is_authority_of(cluster) && !offered.contains(one) && one.precedes(signer, trusted)
+        one.is_authority_of(cluster)
+            && !offered.contains(one)
+            && one.is_earlier_in_bundle(signer, trusted)
     };
     let is_new = |one: &&CertificateFacts| {
         one.is_authority_of(cluster) && !trusted.contains(one) && one.is_endorsed_by(signer)
@@ -184,7 +186,7 @@ fn check_endorsed(material: &TlsMaterial, offered: &[CertificateFacts]) -> Resul
     let skipped = offered.iter().find(|one| {
         !material.authorities().contains(one)
             && one.is_authority_of(cluster)
-            && signer.precedes(one, offered)
+            && signer.is_earlier_in_bundle(one, offered)
             && !one.is_endorsed_by(signer)
     });
     let Some(skipped) = skipped else { return Ok(()) };
@@ -218,7 +220,7 @@ fn is_successor(material: &TlsMaterial, pem: &str) -> bool {
     let old = material.certificate();
     let bundle = material.authorities();
     let is_better = bundle.iter().filter(|one| new.is_signed_by(one)).any(|signer| {
-        material.signer().precedes(signer, bundle)
+        material.signer().is_earlier_in_bundle(signer, bundle)
             || signer == material.signer() && new.ends > old.ends
     });
     is_better && new.identity == old.identity && new.public_key == old.public_key

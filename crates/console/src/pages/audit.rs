@@ -1,6 +1,6 @@
 //! The audit log with its verification, and the latest events as sentences.
 
-use holdfast_present::events::sentence::{describe, moved_because};
+use holdfast_present::events::sentence::{describe, describe_move_with_cause};
 use holdfast_present::moves::traffic_change;
 use holdfast_present::{events, humanize, summary};
 use holdfast_types::Timestamp;
@@ -207,7 +207,7 @@ pub(super) fn entry_with_cause(
     let mut entry = entry(record, now_ms);
     let known = lines.iter().find_map(|line| summary::move_caused_by_override(line, record));
     if let Some((change, known)) = requested_move(record).zip(known) {
-        entry.text = moved_because(&record.service, change, &known.text);
+        entry.text = describe_move_with_cause(&record.service, change, &known.text);
     }
     entry
 }

@@ -61,7 +61,7 @@ pub(super) fn check_members(survey: &Survey) -> Vec<Finding> {
 
 /// Reports hosts that run another cluster with the same name.
 pub(super) async fn check_other_clusters(client: &Client, survey: &Survey) -> Vec<Finding> {
-    let found = rivals::with_other_ca(client, survey).await.into_iter();
+    let found = rivals::describe_ca_mismatches(client, survey).await.into_iter();
     found.map(|text| Finding::bad("members", text, rivals::OTHER_CA_ADVICE)).collect()
 }
 

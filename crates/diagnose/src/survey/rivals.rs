@@ -36,7 +36,7 @@ pub fn conflict(survey: &Survey) -> Option<String> {
 /// Describes each member's address at which an agent has this cluster's name and another CA.
 ///
 /// Neither side accepts the other's certificate, so only the handshake shows this.
-pub async fn with_other_ca(client: &Client, survey: &Survey) -> Vec<String> {
+pub async fn describe_ca_mismatches(client: &Client, survey: &Survey) -> Vec<String> {
     let found =
         survey.members.iter().map(|member| other_ca(client, &survey.cluster.cluster, member));
     join_all(found).await.into_iter().flatten().collect()

@@ -24,7 +24,7 @@ pub struct NameTerms {
     /// Service that decides the data; `None` for static records.
     pub service: Option<ServiceId>,
     /// Epoch of the service's answer. For the name of an endpoint, where it can be 0, use
-    /// [`Answers::epoch_at`](super::Answers::epoch_at).
+    /// [`Answers::epoch_for_name`](super::Answers::epoch_for_name).
     pub epoch: Epoch,
     /// `true` if queries get SERVFAIL, because the service is fail-closed or has no writer.
     pub refused: bool,

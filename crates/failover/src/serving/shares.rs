@@ -20,9 +20,9 @@ impl LazyServing {
     /// Gives traffic to exactly those endpoints and addresses that some client gets from `builder`.
     #[must_use]
     pub fn matching_dns(self, builder: &SetBuilder<'_>, answered: &[Served]) -> Self {
-        let any_family = builder.reachable(answered, None);
-        let ipv4 = builder.reachable(answered, Some(AddressFamily::Ipv4));
-        let ipv6 = builder.reachable(answered, Some(AddressFamily::Ipv6));
+        let any_family = builder.reachable_endpoints(answered, None);
+        let ipv4 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv4));
+        let ipv6 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv6));
         let separate = FamilyIndex::new(builder.separate);
         let before = self.get();
         let mut serving = Serving::clone(&before);

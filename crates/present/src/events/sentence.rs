@@ -105,7 +105,7 @@ fn describe_operational_event(record: &pb::AuditRecord, event: &Event) -> Option
     let service = &record.service;
     let who = record.actor.as_ref().map_or("someone", |actor| actor.name.as_str());
     Some(match event {
-        Event::SelectionChanged(e) => moved_because(service, e, cause(e)),
+        Event::SelectionChanged(e) => describe_move_with_cause(service, e, cause(e)),
         Event::MoveBlocked(e) => {
             format!("{service}: {}", blocked_sentence(e.wanted.as_ref(), e.reason()))
         }
@@ -206,7 +206,7 @@ pub(super) fn cause(change: &pb::SelectionChanged) -> &'static str {
 }
 
 /// Describes a change of the answer whose cause is known from elsewhere.
-pub fn moved_because(service: &str, e: &pb::SelectionChanged, why: &str) -> String {
+pub fn describe_move_with_cause(service: &str, e: &pb::SelectionChanged, why: &str) -> String {
     let way = match (place(e.before.as_ref()), place(e.after.as_ref())) {
         (Some(before), Some(after)) => format!("moved from {before} to {after}"),
         _ => format!("now resolves to {}", answer(e.after.as_ref())),

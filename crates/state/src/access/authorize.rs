@@ -162,7 +162,7 @@ impl State {
                 Ask::to_release(actor, service, endpoint)?
             }
             Command::ChangeGuardCall { service, endpoint, .. } => {
-                Ask::to_run_calls(actor, service, endpoint)?
+                Ask::for_hook_calls(actor, service, endpoint)?
             }
             Command::ChangeCredentials(CredentialChange::CreateApiToken(new))
                 if !new.workload.is_empty() =>

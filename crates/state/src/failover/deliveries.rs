@@ -26,7 +26,7 @@ impl ServiceState {
     }
 
     /// Returns what a provider answers in place of the current answer.
-    pub(crate) fn outdated_at(&self, delivery: &Delivery) -> OutdatedAnswer {
+    pub(crate) fn outdated_provider_answer(&self, delivery: &Delivery) -> OutdatedAnswer {
         delivery.outdated(&self.spec, &self.hosts, self.epoch, &self.selection.served)
     }
 

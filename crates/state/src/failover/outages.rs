@@ -40,8 +40,8 @@ impl ServiceState {
     }
 
     /// Returns the outage that an outdated answer causes for the clients of a provider.
-    pub(crate) fn outage_at(&self, delivery: &Delivery) -> Outage {
-        let outdated = self.outdated_at(delivery);
+    pub(crate) fn provider_outage(&self, delivery: &Delivery) -> Outage {
+        let outdated = self.outdated_provider_answer(delivery);
         let dead = outdated.endpoints.iter().filter(|it| self.fails_clients(&it.endpoint)).count();
         outage_among(dead, &outdated)
     }
@@ -77,7 +77,7 @@ pub(crate) fn outage_among(dead: usize, answer: &OutdatedAnswer) -> Outage {
 /// A provider counts only once it is overdue, so that an ordinary failover pages nobody.
 pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
     let overdue = service.deliveries.iter().filter(|it| it.is_overdue());
-    overdue.map(|it| service.outage_at(it)).fold(outage_of_answer(data, service), Outage::max)
+    overdue.map(|it| service.provider_outage(it)).fold(outage_of_answer(data, service), Outage::max)
 }
 
 /// Returns the outage with the current answer. Most clients of IPv6 can fall back to IPv4.

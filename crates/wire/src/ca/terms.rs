@@ -85,7 +85,7 @@ impl CertificateFacts {
     }
 
     /// Whether this CA comes before another in a bundle. A rotation appends the new CA.
-    pub fn precedes(&self, other: &Self, bundle: &[Self]) -> bool {
+    pub fn is_earlier_in_bundle(&self, other: &Self, bundle: &[Self]) -> bool {
         bundle.iter().skip_while(|one| *one != self).skip(1).any(|one| one == other)
     }
 }

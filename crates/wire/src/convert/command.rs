@@ -176,7 +176,7 @@ oneof!(Command => Kind {
     }
     Command::RecordSeen { run, seen } => Kind::RecordSeen(super::recovery::plan_run::seen(*run, seen)),
     Command::ChangeGuardCall { service, endpoint, id, change } => {
-        Kind::ChangeGuardCall(hook_call::guard_change(service, endpoint, *id, change))
+        Kind::ChangeGuardCall(hook_call::encode_guard_call_change(service, endpoint, *id, change))
     }
     Command::ChangeCall { agent, id, change } => {
         Kind::ChangeCall(hook_call::change(*agent, *id, change))

@@ -42,7 +42,7 @@ pub(super) async fn watch(
     let view = context.confirmed(call.within).await?;
     let actor = &call.caller.actor;
     let denied = |rejection| context.attester.refusal(actor, "WatchGuardCalls", rejection);
-    let ask = Ask::to_run_calls(actor, &service, &endpoint).map_err(denied)?;
+    let ask = Ask::for_hook_calls(actor, &service, &endpoint).map_err(denied)?;
     view.rights.require(actor, &ask).map_err(denied)?;
     if !view.services.contains_key(&service) {
         return Err(Refusal::not_found("service", &service.to_string()).into());

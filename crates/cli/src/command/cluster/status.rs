@@ -31,7 +31,7 @@ pub(crate) struct Args {
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let survey = survey(&client, false).await?;
-    let others = rivals::with_other_ca(&client, &survey).await.into_iter();
+    let others = rivals::describe_ca_mismatches(&client, &survey).await.into_iter();
     let others = others.map(|text| format!("{text}; {}", rivals::OTHER_CA_ADVICE));
     session.out.page(&page(&survey, clock::now().0).warnings(others))?;
     let well = survey.cluster.quorum

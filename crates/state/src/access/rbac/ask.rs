@@ -111,7 +111,7 @@ impl Ask {
     }
 
     /// Creates the right to run an endpoint's hook calls. Errors: the actor is not its workload.
-    pub fn to_run_calls(
+    pub fn for_hook_calls(
         actor: &Actor,
         service: &ServiceId,
         endpoint: &EndpointName,

@@ -97,7 +97,7 @@ fn next_step(
     if !is(to, Verdict::Up) {
         return format!("it will be retried; repair {to}");
     }
-    if !is(from, Verdict::Down) || writer.is_kept() {
+    if !is(from, Verdict::Down) || writer.is_down_without_failover() {
         return format!(
             "{from} stays the writer; fix the cause, and the switchover will be retried"
         );

@@ -131,7 +131,10 @@ impl Budget {
         }
     }
 
-    fn drained_by(&mut self, plan: &ResourceName) -> &mut BTreeMap<ServiceId, BTreeSet<PoolName>> {
+    fn drained_pools_mut(
+        &mut self,
+        plan: &ResourceName,
+    ) -> &mut BTreeMap<ServiceId, BTreeSet<PoolName>> {
         if plan.as_str() == EVACUATE { &mut self.evacuated } else { &mut self.placed }
     }
 
@@ -139,11 +142,11 @@ impl Budget {
     fn follow(&mut self, service: &ServiceId, change: &GuidanceChange) {
         match change {
             GuidanceChange::Placed { plan, layout, .. } => {
-                self.drained_by(plan).insert(service.clone(), layout.drained.clone());
+                self.drained_pools_mut(plan).insert(service.clone(), layout.drained.clone());
                 self.led.insert(service.clone());
             }
             GuidanceChange::Unplaced { plan, .. } => {
-                self.drained_by(plan).remove(service);
+                self.drained_pools_mut(plan).remove(service);
                 self.led.remove(service);
             }
             GuidanceChange::FaultInjected(fault) => {

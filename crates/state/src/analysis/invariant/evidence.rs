@@ -209,7 +209,7 @@ fn is_fit_writer(view: &View, service: &ServiceId, name: &EndpointName) -> bool 
         2 * failures().filter(|it| it.kind == FailureKind::Overloaded).count()
             >= failures().count().max(1)
     });
-    if writer.endpoint.endpoint == *name && writer.is_kept() {
+    if writer.endpoint.endpoint == *name && writer.is_down_without_failover() {
         return true;
     }
     let is_writer_up = status

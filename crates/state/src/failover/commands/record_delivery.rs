@@ -87,7 +87,7 @@ fn apply_report(
         }
         return;
     }
-    delivery.obstacle = report.stored_obstacle().map(Into::into);
+    delivery.obstacle = report.truncated_error_text().map(Into::into);
     match &report.lag {
         Some(DeliveryProblem { cause, detail }) => {
             let lag = delivery.fall_behind(now);

@@ -78,7 +78,7 @@ impl State {
     /// Returns `true` for a writer that is kept, and for an overloaded standby, which still replicates.
     fn fits_role(&self, service: &ServiceState, writer: &Writer, name: &EndpointName) -> bool {
         if *name == writer.endpoint.endpoint {
-            return writer.is_kept();
+            return writer.is_down_without_failover();
         }
         writer.standbys.contains_key(name)
             && self.symptom_of(service, name) == Some(Symptom::Overloaded)
@@ -226,7 +226,8 @@ impl Pass<'_, '_> {
     pub(super) fn record_failover(&mut self) {
         let writer = &mut self.writer;
         let symptom = writer.diagnosis.map(|diagnosis| diagnosis.symptom);
-        let symptom = symptom.filter(|symptom| *symptom != Symptom::Dead && !writer.is_kept());
+        let symptom = symptom
+            .filter(|symptom| *symptom != Symptom::Dead && !writer.is_down_without_failover());
         let before = writer.last_failover.take().filter(|last| Some(last.symptom) == symptom);
         // A failover from the same endpoint was given up, and does not count.
         let repeats = before.map_or(0, |last| {

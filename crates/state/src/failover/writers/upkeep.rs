@@ -24,9 +24,9 @@ impl State {
     pub(crate) fn keep_writer(&mut self, work: &mut ApplyContext<'_>, id: &ServiceId) {
         self.with_writer(work, id, |pass| {
             // A hook's result in this entry may have changed what the selection relied on.
-            let was_kept = pass.writer.is_kept();
+            let was_kept = pass.writer.is_down_without_failover();
             pass.diagnose();
-            if pass.writer.is_kept() != was_kept {
+            if pass.writer.is_down_without_failover() != was_kept {
                 pass.due = Some(pass.at);
             }
             let has_lease =

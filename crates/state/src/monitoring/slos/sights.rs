@@ -97,10 +97,10 @@ fn endpoint_states<'a>(
 
 /// Returns the worst earlier answer that a DNS provider still has, if it fails clients.
 fn outdated_answer(service: &ServiceState) -> Option<Selection> {
-    let outages = service.deliveries.iter().map(|it| (service.outage_at(it), it));
+    let outages = service.deliveries.iter().map(|it| (service.provider_outage(it), it));
     let (outage, worst) = outages.max_by_key(|(outage, _)| *outage)?;
     (outage != Outage::None).then(|| {
-        let answer = service.outdated_at(worst);
+        let answer = service.outdated_provider_answer(worst);
         Selection { served: answer.endpoints, refused: answer.is_empty, ..Selection::default() }
     })
 }

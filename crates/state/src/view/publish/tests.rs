@@ -103,7 +103,7 @@ fn a_registration_publishes_two_names_whatever_the_size_of_its_pool() {
             for (name, data) in after.answers.names.iter().filter(|(_, it)| it.service.is_some()) {
                 let former = before.answers.names.get(name);
                 rebuilt += usize::from(former.is_none_or(|former| !Arc::ptr_eq(former, data)));
-                assert_eq!(after.answers.epoch_at(name), epoch, "{name}");
+                assert_eq!(after.answers.epoch_for_name(name), epoch, "{name}");
             }
             assert_eq!(rebuilt, 2, "endpoint {number} of {size}");
         }

@@ -184,7 +184,7 @@ pub(crate) fn from_change(proto: pb::ChangeCall) -> Result<Command, DecodeError>
     Ok(Command::ChangeCall { agent: AgentId(proto.agent), id: CallId(proto.id), change })
 }
 
-pub(crate) fn guard_change(
+pub(crate) fn encode_guard_call_change(
     service: &ServiceId,
     endpoint: &EndpointName,
     id: CallId,
