@@ -42,7 +42,7 @@ pub(super) fn in_words(message: String, text: &str, position: Option<Position>) 
     // An empty value of YAML has words of its own.
     let of_type = of_type(&message, text, position);
     if let Some(told) = of_type.filter(|_| !message.contains("unit value")) {
-        return format!("{told}; write one, or omit the key");
+        return format!("{told}; correct the value, or omit the key");
     }
     if let Some((number, why)) = odd_marker(text).or_else(|| title(text)) {
         return format!("line {number} {why} ({message})");
@@ -257,7 +257,7 @@ mod tests {
         let told = |line: &str, column| in_words("invalid u8".to_owned(), line, Some((1, column)));
         let needed = |value: &str, most: u32| {
             format!(
-                "{value} is written, and a whole number from 0 to {most} is required; write one, or \
+                "{value} is written, and a whole number from 0 to {most} is required; correct the value, or \
                  omit the key"
             )
         };

@@ -197,9 +197,9 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
     let mut text = if answer.intact {
         let against = match &answer.replicated_head {
             Some(replicated) if *replicated == head => {
-                ", up to date with the replicated head".to_owned()
+                ", up to date with the cluster's latest record".to_owned()
             }
-            Some(replicated) => format!(", the replicated head is at {}", replicated.length),
+            Some(replicated) => format!(", the cluster's log ends at {}", replicated.length),
             None => String::new(),
         };
         let pruned = match answer.pruned {
@@ -282,7 +282,7 @@ mod tests {
             ..pb::VerifyLogResponse::default()
         };
         let text = verify_page(&answer).render(Format::Table, false).expect("printable");
-        let expected = "OK 90 records 1..90, chain verified, up to date with the replicated head\nhead abababab\n";
+        let expected = "OK 90 records 1..90, chain verified, up to date with the cluster's latest record\nhead abababab\n";
         assert_eq!(text, expected);
     }
 

@@ -92,7 +92,7 @@ impl Convert for DrillRun {
     fn from_proto(proto: pb::DrillRun) -> Result<Self, DecodeError> {
         let declared: Resource = required("declared", proto.declared)?;
         let ResourceSpec::Drill(spec) = declared.spec else {
-            return Err(DecodeError::invalid("declared", "it is not a drill"));
+            return Err(DecodeError::invalid("declared", "the resource must be of kind Drill"));
         };
         Ok(Self {
             id: proto.id,

@@ -161,7 +161,7 @@ fn sections(facts: &Facts) -> Vec<Section> {
     let closed = closed.map(|one| format!("{}: {}, cause {}", one.id, one.title, cause(one)));
     let overdue = facts.overdue_tasks();
     let section = |title: &str, more, lines| Section { title: title.to_owned(), more, lines };
-    let next = format!("begins or ends within {}", humanize::duration(now.0 - from.0));
+    let next = format!("scheduled to begin or end within {}", humanize::duration(now.0 - from.0));
     vec![
         section("open incidents", "holdfast incident list", open.collect()),
         section("unacknowledged alerts", "holdfast alert list", firing.collect()),

@@ -120,7 +120,7 @@ fn the_next_shift_reads_what_is_open_and_what_ends_soon() {
         "  critical ServiceDown/shop for 4m00s: clients get nothing",
         "acknowledged alerts: 1",
         r"  critical AllDown/web by ann 1h05m ago: mine\nnow",
-        "begins or ends within 8h00m: 5",
+        "scheduled to begin or end within 8h00m: 5",
         "  01:00:00.000Z the pause by ann ends: storm",
         "  02:00:00.000Z maintenance racks begins: new racks",
         "  03:00:00.000Z silence disk ends: a new disk",
