@@ -41,12 +41,12 @@ use holdfast_failover::observation::ObserverState;
 use holdfast_failover::quorum::{Evidence, Share, Verdict};
 use holdfast_failover::status::{CheckStatus, EndpointStatus, ServiceStatus};
 use holdfast_failover::ttl::{Ttl, TtlCause};
-use holdfast_types::id::{AgentId, ServiceId};
+use holdfast_types::id::{AgentId, PoolName, ServiceId};
 use holdfast_types::spec::CheckKind;
 use holdfast_types::time::{Timestamp, spelled};
 use serde::{Deserialize, Serialize};
 
-use super::summary::RecordReader;
+use super::summary::IntentReader;
 use crate::view::View;
 
 /// One node of an explanation.
@@ -90,7 +90,7 @@ impl Reason {
 pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
     let status = view.services.get(id)?;
     let (selection, dns) = (&status.selection, &status.spec.dns);
-    let records = RecordReader::new(view).of(status);
+    let records = IntentReader::new(view).of(status);
     let root = Reason::new("selection", selection.basis.label(), headline(status, &records, now))
         .fact("epoch", status.epoch)
         .fact("selected_at", status.selected_at)
@@ -226,8 +226,13 @@ fn step_reason(
         ),
         Step::Pool { pool, priority, up, held, out, min_up, standing } => {
             let on_standby = || roles::stands_by(status, pool).then(|| "on standby".into());
+            let healthy = || {
+                has_enough_healthy_endpoints(status, pool)
+                    .then(|| "healthy but out of rotation".into())
+            };
             let is = overrides::describe_excluding_override(status, records, pool)
                 .or_else(on_standby)
+                .or_else(healthy)
                 .filter(|_| *standing == Standing::Down)
                 .unwrap_or_else(|| standing.label().into());
             let counts = describe_counts(*up, *held, *out, *min_up);
@@ -271,6 +276,15 @@ fn step_reason(
             Reason::new("move", "moved", text).fact("cause", cause.label())
         }
     }
+}
+
+/// Returns `true` if a pool meets `min_up` by its verdicts. A step counts only the endpoints in
+/// rotation, and a pause or another guardrail can keep recovered ones out.
+fn has_enough_healthy_endpoints(status: &ServiceStatus, name: &PoolName) -> bool {
+    let Some(pool) = status.spec.pools.iter().find(|pool| pool.name == *name) else { return false };
+    let healthy = status.endpoints.iter().filter(|one| one.verdict == Verdict::Up && !one.stale);
+    let in_pool = healthy.filter(|one| pool.endpoints.iter().any(|it| it.name == one.endpoint));
+    in_pool.count() >= usize::from(pool.min_up)
 }
 
 fn endpoint_reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {

@@ -65,6 +65,18 @@ fn overrides_and_pauses_outrank_a_placement() {
     assert_eq!(shop.serves(), "us");
 }
 
+#[test]
+fn a_pool_that_recovers_during_a_pause_is_explained_as_healthy() {
+    let mut shop = Shop::new(|_| {});
+    shop.down("ap");
+    shop.down("us");
+    shop.down("eu");
+    shop.pause();
+    shop.up("us");
+    shop.explains("pool us is healthy but out of rotation");
+    shop.explains("pool eu is down");
+}
+
 /// Returns how many of 10,000 answers lead to the pool `us`.
 fn answers_with_us(shop: &mut Shop) -> u32 {
     let (view, name) = (shop.state.view(), shop.service().spec.dns.name.clone());
