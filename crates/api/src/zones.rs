@@ -204,7 +204,7 @@ impl Registry {
                 missing_keys: missing_keys(zone, &view),
                 dynamic: count(dynamic.flatten().count()),
                 name_servers: served_servers(&view, name).iter().map(Convert::to_proto).collect(),
-                follows_members: zone.follows_members(),
+                follows_members: zone.uses_members_as_name_servers(),
             }
         });
         Ok(pb::ListZonesResponse { zones: zones.collect(), index: view.answers.index })
@@ -227,7 +227,7 @@ fn removed_servers(zone: &Zone, view: &View) -> Vec<pb::NameServer> {
     if zone.primaries.is_some() {
         return Vec::new();
     }
-    let after = view.name_servers_for(zone);
+    let after = view.predict_name_servers(zone);
     let removed = served_servers(view, &zone.name).iter().filter_map(|server| {
         let kept: Vec<&NameServer> = after.iter().filter(|one| one.name == server.name).collect();
         let mut gone = server.clone();
@@ -274,7 +274,7 @@ fn declared(proto: Option<pb::Zone>, version: u32) -> Result<Zone, Refusal> {
     let proto = proto.ok_or_else(|| Refusal::field("zone", "it is missing"))?;
     let zone = Zone::from_proto(proto).map_err(inside("zone"))?;
     zone.validate().map_err(|error| Refusal::from(Rejection::InvalidSpec(error)))?;
-    if zone.follows_members() && version < MEMBER_NAME_SERVERS {
+    if zone.uses_members_as_name_servers() && version < MEMBER_NAME_SERVERS {
         let problem = format!(
             "at least one name server is required before cluster version \
              {MEMBER_NAME_SERVERS}; list them, or run `holdfast cluster finalize-upgrade`"

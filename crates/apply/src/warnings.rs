@@ -27,7 +27,7 @@ pub fn removed_name_servers(zone: &Zone, removed: &[pb::NameServer]) -> Option<S
         [] => server.name.clone(),
         addresses => format!("{} at {}", server.name, addresses.join(" and ")),
     });
-    let remedy = match zone.follows_members() {
+    let remedy = match zone.uses_members_as_name_servers() {
         true => {
             "an agent is listed only if its name has no static address records; behind NAT, \
              set node.public_addresses"

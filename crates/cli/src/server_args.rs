@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast_failover::overrides::LONGEST_REASON;
 use holdfast_host::variables::ConfigVariable;
-use holdfast_state::backup::restoration::check_pause;
+use holdfast_state::backup::restoration::check_pause_duration;
 use holdfast_state::cluster::agent_roles::AgentRoles;
 use holdfast_types::{AgentName, DnsName, RegionName};
 
@@ -86,7 +86,7 @@ pub struct RestoreArgs {
 /// The agent checks this and the reason too, but only after the host has been set up.
 fn restore_pause(text: &str) -> Result<Duration, String> {
     let pause = crate::humanize::parse_duration(text)?;
-    check_pause(pause)?;
+    check_pause_duration(pause)?;
     Ok(pause)
 }
 

@@ -82,7 +82,7 @@ pub fn exclude_lost_backups(ledger: &mut BackupLedger, survey: &Survey) -> Optio
         })
     };
     let newest = ledger.newest()?.clone();
-    let lost = ledger.remove_lost(|agent| !is_present(agent));
+    let lost = ledger.remove_lost_backups(|agent| !is_present(agent));
     lost.contains(&newest).then(|| Finding {
         level: if ledger.newest().is_none() { Level::Bad } else { Level::Warning },
         check: CHECK,

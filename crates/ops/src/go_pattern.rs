@@ -131,7 +131,7 @@ mod tests {
     use crate::alert::{Comparison, Labels, Matcher};
 
     fn check(pattern: &str) -> Regex {
-        let translated = GoPattern::parse(pattern).expect(pattern).for_check();
+        let translated = GoPattern::parse(pattern).expect(pattern).to_check_syntax();
         Regex::new(&format!("^(?:{translated})$")).expect(pattern)
     }
 

@@ -30,13 +30,13 @@ pub(super) async fn create(
     let call = Call::of(request)?;
     let certificate = certificate.filter(|_| !call.caller.has_token());
     let secret = TokenSecret::generate();
-    let revoked_at = context.latest().credentials.subject_revoked_at(&call.caller.actor);
+    let revoked_at = context.latest().credentials.subject_revocation_time(&call.caller.actor);
     let command = new_token(context, &call, certificate, &secret)
         .map(|new| Command::ChangeCredentials(CredentialChange::CreateApiToken(new)));
     let done = context.change(&call, &call.body.request_id, command).await?;
     let (id, view) = (done.stored().0, context.agreed(call.within).await?);
     // This agent may have admitted the caller before it applied their revocation.
-    if view.credentials.subject_revoked_at(&call.caller.actor) != revoked_at {
+    if view.credentials.subject_revocation_time(&call.caller.actor) != revoked_at {
         let problem = "your credentials were revoked during this request";
         let next_step = "run `holdfast login`";
         return Err(Refusal::new(Code::Unauthenticated, INVALID_TOKEN, problem, next_step).into());

@@ -10,7 +10,7 @@ use holdfast_consensus::{RestoreError, RestorePlace, at_length};
 use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::Ask;
 use holdfast_state::audit::chain::{Head, Link, Record};
-use holdfast_state::backup::restoration::check_pause;
+use holdfast_state::backup::restoration::check_pause_duration;
 use holdfast_state::{Actor, Snapshot, State, View};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::BACKUP_RESTORE;
@@ -67,7 +67,7 @@ impl Restores {
             return Err(Refusal::field("head.agent", "it is too long for an agent name"));
         }
         let pause = Duration::from_millis(head.pause_ms);
-        check_pause(pause).map_err(|why| Refusal::field("head.pause_ms", why))?;
+        check_pause_duration(pause).map_err(|why| Refusal::field("head.pause_ms", why))?;
         if head.state_bytes > LARGEST_STATE {
             return Err(Refusal::field(
                 "head.state_bytes",

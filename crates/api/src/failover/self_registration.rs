@@ -101,7 +101,7 @@ impl Registration {
         }
         let registrant = view.registrant(actor, &spec.id);
         let mut pools: Vec<&Pool> =
-            spec.pools.iter().filter(|pool| registrant.check_joins(pool).is_ok()).collect();
+            spec.pools.iter().filter(|pool| registrant.check_may_register(pool).is_ok()).collect();
         let closest = pools.first().copied().or(spec.pools.first());
         pools.retain(|pool| pool.admits_address(&self.endpoint) != Some(false));
         // If no pool admits the endpoint, the state machine explains and audits the refusal.

@@ -152,7 +152,7 @@ impl Sessions {
         let mut session = self.take(named.id, &entry.actor, group)?;
         let changed = match entry.command.change() {
             Command::ApplyResource { resource, .. } if named.is_inherited => {
-                session.state.rehearse_inherited(entry, resource);
+                session.state.rehearse_inherited_resource(entry, resource);
                 Ok(false)
             }
             _ => session.rehearse(entry),

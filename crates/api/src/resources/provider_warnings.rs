@@ -20,7 +20,7 @@ pub(crate) fn for_deleted_service(view: &View, id: &ServiceId) -> Vec<String> {
 }
 
 fn orphaned_name(view: &View, id: &ServiceId, name: &DnsName) -> Vec<String> {
-    let warnings = DnsProvider::writing(&view.resources, name).map(|(provider, _)| {
+    let warnings = DnsProvider::providers_for_name(&view.resources, name).map(|(provider, _)| {
         format!(
             "service {id}: {name} is orphaned at dnsprovider {provider}, so its records stay and no \
              longer fail over; when clients have moved, delete them and the TXT record _holdfast.{name}"

@@ -13,10 +13,11 @@ const MAX_NAMED: usize = 10;
 /// Returns the warnings for a service's providers, and for the proxies of this agent.
 pub(crate) fn for_service(context: &Context, service: &Service) -> Vec<String> {
     let view = context.latest();
-    let mut warnings: Vec<String> = DnsProvider::writing(&view.resources, &service.dns.name)
-        .filter(|_| service.dns.external)
-        .filter_map(|(name, provider)| provider_warning(name, provider, service))
-        .collect();
+    let mut warnings: Vec<String> =
+        DnsProvider::providers_for_name(&view.resources, &service.dns.name)
+            .filter(|_| service.dns.external)
+            .filter_map(|(name, provider)| provider_warning(name, provider, service))
+            .collect();
     if context.deps.facts.serves_proxies() {
         warnings.extend(proxy_warnings(service));
     }

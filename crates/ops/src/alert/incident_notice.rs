@@ -24,9 +24,11 @@ impl Destination {
         let event = incident_event_name(before, after)?;
         let index = index.to_string();
         let id = id.to_string();
-        let services = list(after.services.iter().map(ToString::to_string).collect());
-        let roles =
-            list(after.roles.iter().map(|(role, person)| format!("{role}={person}")).collect());
+        let services =
+            join_within_label_limit(after.services.iter().map(ToString::to_string).collect());
+        let roles = join_within_label_limit(
+            after.roles.iter().map(|(role, person)| format!("{role}={person}")).collect(),
+        );
         let labels = Labels::fitting([
             (EVENT, event),
             ("change", index.as_str()),
@@ -59,7 +61,7 @@ fn incident_event_name(before: Option<&Incident>, after: &Incident) -> Option<&'
 }
 
 /// Joins as many whole items as fit into a label.
-fn list(items: Vec<String>) -> String {
+fn join_within_label_limit(items: Vec<String>) -> String {
     let mut text = String::new();
     for item in items {
         let separator = if text.is_empty() { "" } else { "," };
@@ -77,7 +79,8 @@ mod tests {
 
     #[test]
     fn a_long_list_keeps_its_first_items() {
-        let text = list((100..300).map(|number| format!("shop{number}")).collect());
+        let text =
+            join_within_label_limit((100..300).map(|number| format!("shop{number}")).collect());
         assert!(text.starts_with("shop100,shop101,") && text.ends_with(",shop163"), "{text}");
     }
 }

@@ -116,7 +116,8 @@ impl Parsed {
         let drops_flag = |plain: &str| self.value.starts_with("(?i)") && !plain.starts_with("(?i)");
         if self.comparison.is_regex()
             && self.value.len() <= MAX_TRANSLATED_PATTERN_BYTES
-            && let Some(plain) = GoPattern::parse(&self.value).ok().and_then(|it| it.for_matcher())
+            && let Some(plain) =
+                GoPattern::parse(&self.value).ok().and_then(|it| it.to_matcher_syntax())
             && (Pattern::cost(&self.value).is_none()
                 || drops_flag(&plain) && Pattern::cost(&plain).is_some())
         {

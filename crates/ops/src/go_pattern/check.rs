@@ -7,7 +7,7 @@ use super::{Class, GoPattern, Item, OPERATORS, Range, Token};
 
 impl GoPattern<'_> {
     /// Returns the pattern in the syntax of checks, on one line. Groups keep their numbers.
-    pub fn for_check(&self) -> String {
+    pub fn to_check_syntax(&self) -> String {
         let mut pattern = String::new();
         for (place, (token, _)) in self.tokens.iter().enumerate() {
             let text = match token {
@@ -63,7 +63,7 @@ fn matches_all_beyond_ascii(token: &Token<'_>) -> bool {
 }
 
 fn bracket_expression(class: &Class<'_>) -> String {
-    let items: String = class.items.iter().copied().map(item).collect();
+    let items: String = class.items.iter().copied().map(format_class_item).collect();
     match class.items[..] {
         _ if class.is_negated => format!("[^{items}]"),
         [Item::Unicode { .. } | Item::Ascii { is_negated: true, .. }] => items,
@@ -71,11 +71,11 @@ fn bracket_expression(class: &Class<'_>) -> String {
     }
 }
 
-fn item(item: Item<'_>) -> String {
+fn format_class_item(item: Item<'_>) -> String {
     match item {
-        Item::Range(ends) => range(ends),
+        Item::Range(ends) => format_range(ends),
         Item::Ascii { ranges, is_negated, .. } => {
-            let text: String = ranges.iter().copied().map(range).collect();
+            let text: String = ranges.iter().copied().map(format_range).collect();
             if is_negated { format!("[^{text}]") } else { text }
         }
         Item::Unicode { name, is_negated: false } => format!(r"\p{{{name}}}"),
@@ -83,7 +83,7 @@ fn item(item: Item<'_>) -> String {
     }
 }
 
-fn range((first, last): Range) -> String {
+fn format_range((first, last): Range) -> String {
     let end = |literal| escape_literal(literal, r"\[]^-&~");
     if first == last { end(first) } else { format!("{}-{}", end(first), end(last)) }
 }

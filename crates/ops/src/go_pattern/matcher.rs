@@ -16,9 +16,9 @@ impl GoPattern<'_> {
     /// Returns the pattern in the stored syntax of matchers.
     ///
     /// Returns `None` for word boundaries, line anchors and Unicode classes, which it lacks.
-    pub(crate) fn for_matcher(&self) -> Option<String> {
+    pub(crate) fn to_matcher_syntax(&self) -> Option<String> {
         let has_prefix = self.tokens.iter().any(|(_, flags)| flags.ignores_case)
-            && self.tokens.iter().all(|(token, flags)| fits_case_prefix(token, *flags));
+            && self.tokens.iter().all(|(token, flags)| allows_ignore_case_prefix(token, *flags));
         let mut out = String::from(if has_prefix { "(?i)" } else { "" });
         for (token, flags) in &self.tokens {
             let folds = flags.ignores_case && !has_prefix;
@@ -46,7 +46,7 @@ impl GoPattern<'_> {
 }
 
 /// Returns `true` if a leading `(?i)`, which turns ASCII into lower case, suits this token.
-fn fits_case_prefix(token: &Token<'_>, flags: Flags) -> bool {
+fn allows_ignore_case_prefix(token: &Token<'_>, flags: Flags) -> bool {
     let fits = |item: &Item<'_>| match *item {
         Item::Range(('A'..='Z', 'A'..='Z')) => true,
         Item::Range((first, last)) => last < 'A' || first > 'Z' && last.is_ascii(),
@@ -112,7 +112,7 @@ fn write_char(out: &mut String, literal: char, operators: &str) {
     }
 }
 
-fn contains(ranges: &[Range], wanted: char) -> bool {
+fn ranges_contain(ranges: &[Range], wanted: char) -> bool {
     ranges.iter().any(|(first, last)| (*first..=*last).contains(&wanted))
 }
 
@@ -124,7 +124,7 @@ fn to_ranges(characters: &[char]) -> Vec<Range> {
 
 /// Returns all characters outside these ASCII ranges.
 fn complement(ranges: &[Range]) -> Vec<Range> {
-    let others: Vec<char> = ('\0'..='\x7f').filter(|one| !contains(ranges, *one)).collect();
+    let others: Vec<char> = ('\0'..='\x7f').filter(|one| !ranges_contain(ranges, *one)).collect();
     let mut all = to_ranges(&others);
     all.push(('\u{80}', char::MAX));
     all
@@ -133,7 +133,7 @@ fn complement(ranges: &[Range]) -> Vec<Range> {
 fn with_other_case(ranges: &[Range]) -> Vec<Range> {
     let members = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(MAX_FOLDED));
     let others: Vec<char> =
-        members.filter_map(other_case).filter(|one| !contains(ranges, *one)).collect();
+        members.filter_map(other_case).filter(|one| !ranges_contain(ranges, *one)).collect();
     ranges.iter().copied().chain(to_ranges(&others)).collect()
 }
 

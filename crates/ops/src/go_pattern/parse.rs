@@ -47,11 +47,12 @@ impl<'a> GoPattern<'a> {
         let mut parser = Parser { rest: pattern, ..Parser::default() };
         while !parser.rest.is_empty() {
             if parser.skip(r"\Q") {
-                let text = parser.until(r"\E").unwrap_or_else(|| core::mem::take(&mut parser.rest));
+                let text =
+                    parser.take_until(r"\E").unwrap_or_else(|| core::mem::take(&mut parser.rest));
                 let flags = parser.flags;
                 parser.tokens.extend(text.chars().map(|one| (Token::Literal(one), flags)));
             } else {
-                let token = parser.token()?;
+                let token = parser.parse_token()?;
                 parser.tokens.push((token, parser.flags));
             }
         }
@@ -60,7 +61,7 @@ impl<'a> GoPattern<'a> {
 }
 
 /// Reads `{MIN}`, `{MIN,}` or `{MIN,MAX}`, and returns both counts with the rest of the text.
-fn counts(text: &str) -> Option<(u32, u32, &str)> {
+fn parse_repeat_counts(text: &str) -> Option<(u32, u32, &str)> {
     let text = text.strip_prefix('{')?;
     let (inside, rest) = text.split_at(text.find(|one: char| !one.is_ascii_digit() && one != ',')?);
     let number = |digits: &str| {
@@ -91,33 +92,33 @@ impl<'a> Parser<'a> {
     }
 
     /// Returns the text before `end`, and skips both.
-    fn until(&mut self, end: &str) -> Option<&'a str> {
+    fn take_until(&mut self, end: &str) -> Option<&'a str> {
         let (text, rest) = self.rest.split_once(end)?;
         self.rest = rest;
         Some(text)
     }
 
     /// Reads a backslash that is followed by one of these ASCII letters.
-    fn escaped_letter(&mut self, letters: &str) -> Option<char> {
+    fn parse_escaped_letter(&mut self, letters: &str) -> Option<char> {
         let letter = self.rest.strip_prefix('\\')?.chars().next();
         let letter = letter.filter(|letter| letters.contains(*letter))?;
         self.take(2).and(Some(letter))
     }
 
-    fn token(&mut self) -> Result<Token<'a>, Error> {
-        if let Some(operator) = self.repetition()? {
+    fn parse_token(&mut self) -> Result<Token<'a>, Error> {
+        if let Some(operator) = self.parse_repetition()? {
             return Ok(Token::Repeat(operator));
         }
-        if let Some(letter) = self.escaped_letter("AzbB") {
+        if let Some(letter) = self.parse_escaped_letter("AzbB") {
             return Ok(Token::Boundary(letter));
         }
-        if let Some(item) = self.escaped_class()? {
+        if let Some(item) = self.parse_escaped_class()? {
             return Ok(Token::Class(Class { is_negated: false, items: Vec::from([item]) }));
         }
         Ok(match self.next_char().ok_or(Error::Escape)? {
-            '\\' => Token::Literal(self.escaped_char().ok_or(Error::Escape)?),
-            '[' => Token::Class(self.class()?),
-            '(' => self.group().ok_or(Error::Group)?,
+            '\\' => Token::Literal(self.parse_escaped_char().ok_or(Error::Escape)?),
+            '[' => Token::Class(self.parse_class()?),
+            '(' => self.parse_group().ok_or(Error::Group)?,
             ')' => {
                 self.flags = self.outer.pop().ok_or(Error::Group)?;
                 Token::Close
@@ -129,10 +130,12 @@ impl<'a> Parser<'a> {
         })
     }
 
-    fn repetition(&mut self) -> Result<Option<&'a str>, Error> {
+    fn parse_repetition(&mut self) -> Result<Option<&'a str>, Error> {
         use Token::{Alternative, Capture, Group, Repeat, SetFlags};
         let simple = self.rest.strip_prefix(['*', '+', '?']).map(|rest| (0, 0, rest));
-        let Some((min, max, rest)) = simple.or(counts(self.rest)) else { return Ok(None) };
+        let Some((min, max, rest)) = simple.or(parse_repeat_counts(self.rest)) else {
+            return Ok(None);
+        };
         let lacks_operand = self.tokens.last().is_none_or(|(token, _)| {
             matches!(token, Alternative | Capture | Group(_) | Repeat(_) | SetFlags(_))
         });
@@ -144,10 +147,10 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what follows an opening parenthesis.
-    fn group(&mut self) -> Option<Token<'a>> {
+    fn parse_group(&mut self) -> Option<Token<'a>> {
         self.outer.push(self.flags);
         if self.skip("?P<") || self.skip("?<") {
-            let name = self.until(">").filter(|name| !name.is_empty())?;
+            let name = self.take_until(">").filter(|name| !name.is_empty())?;
             let is_valid = name.chars().all(|one| one.is_ascii_alphanumeric() || one == '_');
             return is_valid.then_some(Token::Capture);
         }
@@ -174,48 +177,48 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what follows an opening bracket.
-    fn class(&mut self) -> Result<Class<'a>, Error> {
+    fn parse_class(&mut self) -> Result<Class<'a>, Error> {
         let is_negated = self.skip("^");
         let mut items = Vec::new();
         while items.is_empty() || !self.skip("]") {
-            items.push(self.item()?);
+            items.push(self.parse_class_item()?);
         }
         Ok(Class { is_negated, items })
     }
 
-    fn item(&mut self) -> Result<Item<'a>, Error> {
+    fn parse_class_item(&mut self) -> Result<Item<'a>, Error> {
         if let Some((name, rest)) = self.rest.strip_prefix("[:").and_then(|it| it.split_once(":]"))
         {
             self.rest = rest;
             let ranges = posix_class(name.strip_prefix('^').unwrap_or(name)).ok_or(Error::Class)?;
             return Ok(Item::Ascii { ranges, is_negated: name.starts_with('^'), letter: None });
         }
-        if let Some(item) = self.escaped_class()? {
+        if let Some(item) = self.parse_escaped_class()? {
             return Ok(item);
         }
-        let first = self.class_char()?;
+        let first = self.parse_class_char()?;
         let is_range = !self.rest.starts_with("-]") && self.skip("-");
-        let last = if is_range { self.class_char()? } else { first };
+        let last = if is_range { self.parse_class_char()? } else { first };
         if first <= last { Ok(Item::Range((first, last))) } else { Err(Error::Class) }
     }
 
-    fn class_char(&mut self) -> Result<char, Error> {
+    fn parse_class_char(&mut self) -> Result<char, Error> {
         match self.next_char().ok_or(Error::Class)? {
-            '\\' => self.escaped_char().ok_or(Error::Escape),
+            '\\' => self.parse_escaped_char().ok_or(Error::Escape),
             literal => Ok(literal),
         }
     }
 
     /// Reads a class such as `\d` or `\p{Greek}`, if one follows.
-    fn escaped_class(&mut self) -> Result<Option<Item<'a>>, Error> {
-        let Some(letter) = self.escaped_letter("dDsSwWpP") else { return Ok(None) };
+    fn parse_escaped_class(&mut self) -> Result<Option<Item<'a>>, Error> {
+        let Some(letter) = self.parse_escaped_letter("dDsSwWpP") else { return Ok(None) };
         let is_negated = letter.is_ascii_uppercase();
         let ranges = match letter.to_ascii_lowercase() {
             'd' => DIGIT,
             's' => SPACE,
             'w' => WORD,
             _ => {
-                let name = if self.skip("{") { self.until("}") } else { self.take(1) };
+                let name = if self.skip("{") { self.take_until("}") } else { self.take(1) };
                 let name = name.ok_or(Error::Escape)?;
                 let is_negated = is_negated != name.starts_with('^');
                 let name = name.strip_prefix('^').unwrap_or(name);
@@ -226,11 +229,11 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what follows a backslash and stands for one character.
-    fn escaped_char(&mut self) -> Option<char> {
+    fn parse_escaped_char(&mut self) -> Option<char> {
         let octal = self.rest.chars().take(3).take_while(|one| one.is_digit(8)).count();
         // A single digit other than 0 would be a backreference.
         if octal > 1 || self.rest.starts_with('0') {
-            return code_point(self.take(octal)?, 8);
+            return parse_code_point(self.take(octal)?, 8);
         }
         Some(match self.next_char()? {
             'a' => '\x07',
@@ -240,8 +243,8 @@ impl<'a> Parser<'a> {
             't' => '\t',
             'v' => '\x0b',
             'x' => {
-                let digits = if self.skip("{") { self.until("}") } else { self.take(2) };
-                code_point(digits?, 16)?
+                let digits = if self.skip("{") { self.take_until("}") } else { self.take(2) };
+                parse_code_point(digits?, 16)?
             }
             other if other.is_ascii() && !other.is_ascii_alphanumeric() => other,
             _ => return None,
@@ -249,7 +252,7 @@ impl<'a> Parser<'a> {
     }
 }
 
-fn code_point(digits: &str, radix: u32) -> Option<char> {
+fn parse_code_point(digits: &str, radix: u32) -> Option<char> {
     let number = u32::from_str_radix(digits, radix).ok().filter(|_| !digits.starts_with('+'))?;
     char::from_u32(number)
 }

@@ -142,7 +142,7 @@ impl DnsProvider {
     }
 
     /// Returns the providers that write a name. Dry runs write nothing.
-    pub fn writing<'a>(
+    pub fn providers_for_name<'a>(
         resources: &'a Resources,
         name: &'a DnsName,
     ) -> impl Iterator<Item = (&'a ResourceName, &'a Self)> {
@@ -166,7 +166,7 @@ impl DnsProvider {
     }
 
     /// Returns `true` if the name is declared to be written as weighted record sets.
-    pub fn expresses_weights(&self, name: &DnsName) -> bool {
+    pub fn uses_weighted_records(&self, name: &DnsName) -> bool {
         self.weighted.contains(name)
     }
 
@@ -187,7 +187,7 @@ impl DnsProvider {
         }
         let is_plain = matches!(service.policy, Policy::Failover | Policy::Multivalue { .. });
         let is_weighted =
-            service.policy == Policy::Weighted && self.expresses_weights(&service.dns.name);
+            service.policy == Policy::Weighted && self.uses_weighted_records(&service.dns.name);
         (!is_plain && !is_weighted && !self.approximate).then(|| {
             format!(
                 "plain records cannot express policy {}; use failover or multivalue, or set \

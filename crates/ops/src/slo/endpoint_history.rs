@@ -153,7 +153,12 @@ impl Trails {
     }
 
     /// Returns the levels of a journey from a time on.
-    pub fn journey_steps(&self, slo: &Slo, journey: &Journey, first: Timestamp) -> Vec<LevelStep> {
+    pub fn journey_level_steps(
+        &self,
+        slo: &Slo,
+        journey: &Journey,
+        first: Timestamp,
+    ) -> Vec<LevelStep> {
         let mut by_prefix: BTreeMap<&str, Vec<&Trail>> = BTreeMap::new();
         for (name, trail) in &self.endpoints {
             by_prefix.entry(name.trim_end_matches(|it: char| it != ':')).or_default().push(trail);

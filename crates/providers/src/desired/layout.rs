@@ -114,7 +114,7 @@ impl Layout<'_> {
     }
 
     pub(super) fn is_weighted(&self) -> bool {
-        self.provider.expresses_weights(self.name)
+        self.provider.uses_weighted_records(self.name)
             || self.present().flat_map(|set| &set.routes).any(|route| route.weight.is_some())
     }
 

@@ -72,7 +72,7 @@ impl State {
     /// denial, or the freeze or safety rule that refuses the change.
     pub fn may(&self, actor: &Actor, command: &Command) -> Result<Option<ResourceName>, Rejection> {
         if let Command::SetSwitches { on, off, reason } = command {
-            return self.may_set_switches(actor, on, off, reason);
+            return self.authorize_set_switches(actor, on, off, reason);
         }
         let binding = self.has_right(actor, command)?;
         self.check_inherited(actor, command)?;
@@ -167,7 +167,7 @@ impl State {
             Command::ChangeCredentials(CredentialChange::CreateApiToken(new))
                 if !new.workload.is_empty() =>
             {
-                self.index.rights.to_manage_tokens(actor, &new.workload)
+                self.index.rights.token_management_permission(actor, &new.workload)
             }
             // The export of a team has its quota, which it may apply unchanged.
             Command::ApplyResource { resource, .. } if self.repeats_quota(actor, resource) => {

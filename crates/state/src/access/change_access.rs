@@ -153,7 +153,7 @@ impl State {
                 request.id
             ),
         };
-        if self.index.rights.persons().is_behind(&request.by, actor) {
+        if self.index.rights.person_rule().may_control_actor(&request.by, actor) {
             return Err(denied(format!("{} cannot approve their own request", actor.name)));
         }
         let all = &self.index.rights;

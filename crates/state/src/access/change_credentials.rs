@@ -114,7 +114,7 @@ impl State {
     /// Schedules the next expiry, and has the alerts of credentials evaluated.
     pub(crate) fn find_credential_due(&mut self) {
         self.unchecked.credentials = true;
-        let alerts = expiry::next_change(&self.data);
+        let alerts = expiry::next_alert_change(&self.data);
         let credentials = self.credentials();
         let tokens = credentials.tokens.values().map(|token| token.expires_at);
         let tokens = tokens.chain(credentials.reusable.as_ref().map(|token| token.expires_at));
@@ -150,7 +150,7 @@ impl State {
         for one in certificates {
             self.store_revocation(work, one.clone());
         }
-        self.credentials().forget_revoked();
+        self.credentials().remove_revoked_certificates();
         let revision = self.data.credentials.revision;
         Ok(Reply::Stored { revision, changed: revision == work.index })
     }

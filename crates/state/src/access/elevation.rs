@@ -134,7 +134,7 @@ impl Elevations {
 }
 
 /// Returns `true` if a binding has the form of a grant. Region groups inherit only the binding.
-pub(super) fn is_grant(name: &ResourceName, binding: &RoleBinding) -> bool {
+pub(super) fn is_temporary_grant(name: &ResourceName, binding: &RoleBinding) -> bool {
     let id = name.as_str().strip_prefix(AccessRequest::BINDING);
     binding.until.is_some() && id.is_some_and(|id| id.parse::<u64>().is_ok())
 }

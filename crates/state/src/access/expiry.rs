@@ -53,7 +53,7 @@ impl Credential<'_> {
 }
 
 /// The alert schedule of a credential in use.
-struct Schedule<'a> {
+struct AlertSchedule<'a> {
     credential: Credential<'a>,
     expires_at: Timestamp,
     in_use_until: Timestamp,
@@ -62,7 +62,7 @@ struct Schedule<'a> {
     highest: Severity,
 }
 
-impl<'a> Schedule<'a> {
+impl<'a> AlertSchedule<'a> {
     fn from_certificate(one: &'a KnownCertificate, in_use_until: Timestamp) -> Option<Self> {
         let highest = match one.holder.split_once(' ')?.0 {
             "workload" => Severity::Critical,
@@ -78,7 +78,7 @@ impl<'a> Schedule<'a> {
             credential: Credential::Certificate(&one.holder),
             expires_at: one.expires_at,
             in_use_until,
-            notice: notice(FIRST_NOTICE, lifetime),
+            notice: notice_periods(FIRST_NOTICE, lifetime),
             highest,
         })
     }
@@ -100,34 +100,34 @@ impl<'a> Schedule<'a> {
             credential: Credential::Token(token),
             expires_at: token.expires_at,
             in_use_until: token.expires_at,
-            notice: notice((lifetime / 3).clamp(DAY * 14, FIRST_NOTICE), lifetime),
+            notice: notice_periods((lifetime / 3).clamp(DAY * 14, FIRST_NOTICE), lifetime),
             highest: if is_workload { Severity::Error } else { Severity::Warning },
         })
     }
 
     /// Returns each severity with its start, the mildest first.
-    fn stages(&self) -> impl Iterator<Item = (Severity, Timestamp)> {
+    fn severity_stages(&self) -> impl Iterator<Item = (Severity, Timestamp)> {
         let starts = self.notice.map(|notice| self.expires_at.before(notice));
         Severity::ALL.into_iter().zip(starts).filter(|(severity, _)| *severity <= self.highest)
     }
 }
 
 /// A short-lived credential escalates only after its automatic renewal was due.
-fn notice(first: Duration, lifetime: Duration) -> [Duration; 4] {
+fn notice_periods(first: Duration, lifetime: Duration) -> [Duration; 4] {
     [first, (DAY * 14).min(lifetime / 4), (DAY * 7).min(lifetime / 8), DAY.min(lifetime / 16)]
 }
 
-fn schedules(data: &Snapshot) -> Vec<Schedule<'_>> {
+fn alert_schedules(data: &Snapshot) -> Vec<AlertSchedule<'_>> {
     let mut all = Vec::new();
     if data.logic_version < CREDENTIAL_INVENTORY {
         return all;
     }
     let newest = data.credentials.newest_certificates();
     for one in data.credentials.certificates.values() {
-        let until = one.in_use_until(newest[one.holder.as_str()]);
+        let until = one.usage_end(newest[one.holder.as_str()]);
         if data.at < until {
-            all.extend(Schedule::from_certificate(one, until));
-            all.push(Schedule::from_ca(one, until));
+            all.extend(AlertSchedule::from_certificate(one, until));
+            all.push(AlertSchedule::from_ca(one, until));
         }
     }
     let mut tokens = BTreeMap::new();
@@ -137,24 +137,26 @@ fn schedules(data: &Snapshot) -> Vec<Schedule<'_>> {
             *longest = token;
         }
     }
-    all.extend(tokens.into_values().filter_map(Schedule::from_token));
+    all.extend(tokens.into_values().filter_map(AlertSchedule::from_token));
     all
 }
 
 /// Returns the next time at which an alert may start, escalate or end.
-pub(super) fn next_change(data: &Snapshot) -> Option<Timestamp> {
-    let all = schedules(data);
-    let times = all.iter().flat_map(|one| one.stages().map(|(_, at)| at).chain([one.in_use_until]));
+pub(super) fn next_alert_change(data: &Snapshot) -> Option<Timestamp> {
+    let all = alert_schedules(data);
+    let times = all
+        .iter()
+        .flat_map(|one| one.severity_stages().map(|(_, at)| at).chain([one.in_use_until]));
     times.filter(|at| *at > data.at).min()
 }
 
 /// Returns the conditions of the credentials that expire soon.
-pub(crate) fn conditions(data: &Snapshot) -> Conditions {
-    let mut all = schedules(data);
+pub(crate) fn alert_conditions(data: &Snapshot) -> Conditions {
+    let mut all = alert_schedules(data);
     all.sort_by_key(|one| one.expires_at);
     let mut holding = Conditions::new();
     for one in all {
-        let reached = one.stages().filter(|(_, start)| *start <= data.at);
+        let reached = one.severity_stages().filter(|(_, start)| *start <= data.at);
         let Some((severity, _)) = reached.max() else { continue };
         holding.entry(one.credential.alert_key()).or_insert_with(|| {
             let resource = one.credential.resource();
@@ -167,7 +169,7 @@ pub(crate) fn conditions(data: &Snapshot) -> Conditions {
 }
 
 /// Returns the summary of the alert with this subject.
-pub(crate) fn summary(subject: &str, expires: &str) -> String {
+pub(crate) fn alert_summary(subject: &str, expires: &str) -> String {
     let (kind, name) = subject.split_once('/').unwrap_or_default();
     let credential = match (kind, name.rsplit_once('/')) {
         ("token", Some((holder, name))) => format!("API token {name} of {holder}"),
@@ -178,7 +180,7 @@ pub(crate) fn summary(subject: &str, expires: &str) -> String {
 }
 
 /// Returns the command that replaces the credential of the alert with this subject.
-pub(crate) fn remedy(subject: &str) -> String {
+pub(crate) fn renewal_command(subject: &str) -> String {
     let (kind, name) = subject.split_once('/').unwrap_or_default();
     match (kind, name.rsplit_once('/')) {
         ("token", Some((_, name))) => {

@@ -87,7 +87,7 @@ impl KnownCertificate {
     }
 
     /// Returns the time until which it counts as in use, given the holder's newest certificate.
-    pub(super) fn in_use_until(&self, newest: &Self) -> Timestamp {
+    pub(super) fn usage_end(&self, newest: &Self) -> Timestamp {
         if self.serial == newest.serial {
             self.forgotten_at()
         } else if self.last_used > newest.first_used + CERTIFICATE_HANDOVER_TIME {
@@ -97,7 +97,7 @@ impl KnownCertificate {
         }
     }
 
-    fn is_bounded(&self) -> bool {
+    fn is_within_size_limits(&self) -> bool {
         let texts = [&self.serial, &self.key, &self.holder, &self.root, &self.ca];
         texts.iter().all(|text| text.len() <= Self::MAX_FIELD_BYTES)
     }
@@ -122,7 +122,8 @@ impl Credentials {
         untrusted: &[String],
         now: Timestamp,
     ) {
-        for one in seen.iter().filter(|one| one.is_bounded() && now < one.forgotten_at()) {
+        for one in seen.iter().filter(|one| one.is_within_size_limits() && now < one.forgotten_at())
+        {
             let mut one = one.clone();
             one.last_used = one.last_used.min(now);
             one.first_used = one.last_used;
@@ -133,7 +134,7 @@ impl Credentials {
             self.certificates.insert(one.serial.clone(), Arc::new(one));
         }
         self.certificates.retain(|_, one| !untrusted.contains(&one.root));
-        self.forget_revoked();
+        self.remove_revoked_certificates();
         for serial in self.serials_over_limit(now) {
             self.certificates.remove(&serial);
         }
@@ -153,7 +154,7 @@ impl Credentials {
     }
 
     /// Removes revoked certificates, which ends their alerts.
-    pub(super) fn forget_revoked(&mut self) {
+    pub(super) fn remove_revoked_certificates(&mut self) {
         let revoked = self.revocation_list();
         self.certificates.retain(|_, one| !revoked.covers(one.id()));
     }
@@ -164,7 +165,7 @@ impl Credentials {
         let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
         all.sort_by_cached_key(|one| {
             let newest = newest[one.holder.as_str()];
-            let is_in_use = now < one.in_use_until(newest);
+            let is_in_use = now < one.usage_end(newest);
             (Reverse(is_in_use), one.serial != newest.serial, one.expires_at)
         });
         let mut per_holder = BTreeMap::<&str, usize>::new();

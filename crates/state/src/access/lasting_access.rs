@@ -13,7 +13,7 @@ use holdfast_types::spec::{Pool, PoolAdmission, Zone};
 use crate::State;
 use crate::access::api_tokens::NewApiToken;
 use crate::access::credentials::CredentialChange;
-use crate::access::elevation::is_grant;
+use crate::access::elevation::is_temporary_grant;
 use crate::access::rbac::{Ask, Rights};
 use crate::log::command::{Actor, Command, Rejection};
 use crate::resources::revision::Declaration;
@@ -23,13 +23,15 @@ const OPEN_ZONE_ACTION: &str = "allow updates or transfers of a zone";
 
 impl Rights {
     /// Checks that a permission of the actor does not come from temporary grants alone.
-    fn check_without_grants(
+    fn check_permanent_permission(
         &self,
         actor: &Actor,
         ask: &Ask,
         action: &str,
     ) -> Result<(), Rejection> {
-        if self.first_end(actor).is_none() || self.without(is_grant).check(actor, ask).is_ok() {
+        if self.first_end(actor).is_none()
+            || self.without(is_temporary_grant).check(actor, ask).is_ok()
+        {
             return Ok(());
         }
         Err(Rejection::Denied {
@@ -72,12 +74,14 @@ impl State {
                 "open registration"
             }
             Command::ApplyTsigKey { .. } => "create or replace a TSIG key",
-            Command::ApplyZone { zone, .. } if self.opens_zone(zone) => OPEN_ZONE_ACTION,
-            Command::PatchZone { patch, .. } if self.opens_zone(&patch.head) => OPEN_ZONE_ACTION,
+            Command::ApplyZone { zone, .. } if self.widens_zone_access(zone) => OPEN_ZONE_ACTION,
+            Command::PatchZone { patch, .. } if self.widens_zone_access(&patch.head) => {
+                OPEN_ZONE_ACTION
+            }
             _ => return Ok(()),
         };
         let Some(ask) = Ask::of(command, |_| None) else { return Ok(()) };
-        rights.check_without_grants(actor, &ask, action)
+        rights.check_permanent_permission(actor, &ask, action)
     }
 
     /// Errors: the sender's permission to create the token can end before the token does.
@@ -88,9 +92,9 @@ impl State {
         let lasting = self.index.rights.without(|name, binding| {
             let ends_first =
                 binding.until.is_some_and(|end| end.0.since(self.data.at) < new.lasting);
-            ends_first || is_grant(name, binding)
+            ends_first || is_temporary_grant(name, binding)
         });
-        let ask = lasting.to_manage_tokens(actor, &new.workload);
+        let ask = lasting.token_management_permission(actor, &new.workload);
         lasting.check(actor, &ask).map(drop).map_err(|_| Rejection::Denied {
             problem: "the workload's token could outlast your temporary permission".into(),
             next_step: "ask a permanent admin, or create a token without --workload".into(),
@@ -118,7 +122,7 @@ impl State {
                 _ if ask.verb == Verb::Administer => "confirm or undo an administrative change",
                 _ => continue,
             };
-            self.index.rights.check_without_grants(actor, &ask, action)?;
+            self.index.rights.check_permanent_permission(actor, &ask, action)?;
         }
         Ok(())
     }
@@ -137,15 +141,15 @@ impl State {
     }
 
     /// Returns `true` if a zone could allow an update or a transfer that the stored one does not.
-    fn opens_zone(&self, new: &Zone) -> bool {
+    fn widens_zone_access(&self, new: &Zone) -> bool {
         let Some(stored) = self.data.zones.get(&new.name) else {
-            return has_transfers(new) || !new.updates.is_empty();
+            return allows_transfers(new) || !new.updates.is_empty();
         };
         let old = &stored.zone;
-        let keeps_transfers = has_transfers(old)
-            && is_as_strict(&new.transfer.allow, &old.transfer.allow)
-            && is_as_strict(&new.transfer.keys, &old.transfer.keys);
-        has_transfers(new) && !keeps_transfers
+        let keeps_transfers = allows_transfers(old)
+            && is_allowlist_as_strict(&new.transfer.allow, &old.transfer.allow)
+            && is_allowlist_as_strict(&new.transfer.keys, &old.transfer.keys);
+        allows_transfers(new) && !keeps_transfers
             || new.updates.iter().any(|rule| !old.updates.contains(rule))
     }
 }
@@ -154,11 +158,11 @@ fn pool_admission<'a>(pools: &'a [Pool], name: &PoolName) -> Option<&'a PoolAdmi
     pools.iter().find(|pool| pool.name == *name)?.admit.as_deref()
 }
 
-fn has_transfers(zone: &Zone) -> bool {
+fn allows_transfers(zone: &Zone) -> bool {
     !zone.transfer.allow.is_empty() || !zone.transfer.keys.is_empty()
 }
 
 /// Compares two conditions of a transfer. An empty list accepts every client.
-fn is_as_strict<T: PartialEq>(new: &[T], old: &[T]) -> bool {
+fn is_allowlist_as_strict<T: PartialEq>(new: &[T], old: &[T]) -> bool {
     old.is_empty() || !new.is_empty() && new.iter().all(|entry| old.contains(entry))
 }

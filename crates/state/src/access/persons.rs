@@ -28,15 +28,15 @@ impl PersonRule {
     }
 
     /// Returns `true` if the person with this name may be the actor, or created its API token.
-    pub fn is_behind(self, name: &str, actor: &Actor) -> bool {
-        if self.is_shared { self.resembles(name, actor) } else { actor.name == name }
+    pub fn may_control_actor(self, name: &str, actor: &Actor) -> bool {
+        if self.is_shared { self.resembles_actor(name, actor) } else { actor.name == name }
     }
 
-    /// Like [`Self::is_behind`], but recognizes similar names in every logic version.
-    pub(super) fn resembles(self, name: &str, actor: &Actor) -> bool {
+    /// Like [`Self::may_control_actor`], but recognizes similar names in every logic version.
+    pub(super) fn resembles_actor(self, name: &str, actor: &Actor) -> bool {
         let issuer = actor.token.as_ref().and_then(|token| token.issuer.split_once(':'));
-        self.may_be_same(name, &actor.name)
-            || issuer.is_some_and(|(_, issuer)| self.may_be_same(name, issuer))
+        self.may_be_same_person(name, &actor.name)
+            || issuer.is_some_and(|(_, issuer)| self.may_be_same_person(name, issuer))
     }
 
     /// Checks that an actor can be a second person at all. Errors: it is a workload or a token.
@@ -50,7 +50,7 @@ impl PersonRule {
         })
     }
 
-    fn may_be_same(self, one: &str, other: &str) -> bool {
+    fn may_be_same_person(self, one: &str, other: &str) -> bool {
         let (user, domain) = self.user_and_domain(one);
         let (other_user, other_domain) = self.user_and_domain(other);
         let same_domain = domain.is_empty()
@@ -92,8 +92,16 @@ mod tests {
         ] {
             for (version, expected) in [(18, at_18), (19, at_19)] {
                 let rule = PersonRule::at(version);
-                assert_eq!(rule.may_be_same(one, other), expected, "{one}, {other} at {version}");
-                assert_eq!(rule.may_be_same(other, one), expected, "{other}, {one} at {version}");
+                assert_eq!(
+                    rule.may_be_same_person(one, other),
+                    expected,
+                    "{one}, {other} at {version}"
+                );
+                assert_eq!(
+                    rule.may_be_same_person(other, one),
+                    expected,
+                    "{other}, {one} at {version}"
+                );
             }
         }
     }

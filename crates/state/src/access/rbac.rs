@@ -157,7 +157,7 @@ impl Rights {
     }
 
     /// Returns the rule by which two-person features tell persons apart.
-    pub fn persons(&self) -> PersonRule {
+    pub fn person_rule(&self) -> PersonRule {
         PersonRule::at(self.logic_version)
     }
 

@@ -21,11 +21,11 @@ use crate::view::View;
 use crate::{ServiceState, State};
 
 /// An endpoint that a registration adds or replaces, with its pool.
-type Arrival<'a> = (&'a PoolName, &'a Endpoint);
+type IncomingEndpoint<'a> = (&'a PoolName, &'a Endpoint);
 
 /// How far a caller's `report` permission reaches in one service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Access {
+enum ReportScope {
     /// It may also edit the endpoints of the manifest.
     Unrestricted,
     /// It changes only its own endpoints.
@@ -39,7 +39,7 @@ enum Access {
 pub struct Registrant<'a> {
     actor: &'a Actor,
     service: &'a ServiceId,
-    access: Access,
+    access: ReportScope,
 }
 
 impl<'a> Registrant<'a> {
@@ -49,25 +49,25 @@ impl<'a> Registrant<'a> {
             || actor.kind != ActorKind::Workload
             || rights.check(actor, &ask(Verb::Declare)).is_ok()
         {
-            Access::Unrestricted
+            ReportScope::Unrestricted
         } else if rights.has_only_blanket_grant(actor, &ask(Verb::Report)) {
-            Access::AdmittingPools
+            ReportScope::AdmittingPools
         } else {
-            Access::OwnEndpoints
+            ReportScope::OwnEndpoints
         };
         Self { actor, service, access }
     }
 
     /// Returns `true` if the caller changes only its own endpoints.
     pub(crate) fn is_restricted(self) -> bool {
-        self.access != Access::Unrestricted
+        self.access != ReportScope::Unrestricted
     }
 
     /// Checks that the caller may register in a pool.
-    pub fn check_joins(self, pool: &Pool) -> Result<(), Rejection> {
+    pub fn check_may_register(self, pool: &Pool) -> Result<(), Rejection> {
         let name = &self.actor.name;
         if self.actor.kind != ActorKind::Workload
-            || pool.admits_workload(name).unwrap_or(self.access != Access::AdmittingPools)
+            || pool.admits_workload(name).unwrap_or(self.access != ReportScope::AdmittingPools)
         {
             return Ok(());
         }
@@ -83,10 +83,10 @@ impl<'a> Registrant<'a> {
     }
 
     /// Checks that the caller may report the health or the headroom of a pool.
-    pub(crate) fn check_reports_on(self, pool: &Pool) -> Result<(), Rejection> {
+    pub(crate) fn check_may_report(self, pool: &Pool) -> Result<(), Rejection> {
         match self.access {
-            Access::AdmittingPools => self.check_joins(pool),
-            Access::Unrestricted | Access::OwnEndpoints => Ok(()),
+            ReportScope::AdmittingPools => self.check_may_register(pool),
+            ReportScope::Unrestricted | ReportScope::OwnEndpoints => Ok(()),
         }
     }
 
@@ -107,7 +107,7 @@ impl<'a> Registrant<'a> {
             }),
             // A guard has the name of its endpoint.
             (None, Some((pool, _))) if self.actor.name != name.as_str() => {
-                self.check_reports_on(pool)
+                self.check_may_report(pool)
             }
             _ => Ok(()),
         }
@@ -156,7 +156,7 @@ impl State {
         &self,
         actor: &Actor,
         stored: &Service,
-        arrivals: &[Arrival<'_>],
+        arrivals: &[IncomingEndpoint<'_>],
     ) -> Result<(), Rejection> {
         let registrant = self.registrant(actor, &stored.id);
         let index = EndpointIndex::new(stored);
@@ -164,7 +164,7 @@ impl State {
             // Taking the name of an expired endpoint also changes the pool that has it.
             let former = index.get(&endpoint.name).map(|(pool, _)| pool);
             let mut pools = find_pool(stored, name).into_iter().chain(former);
-            pools.try_for_each(|pool| registrant.check_joins(pool))?;
+            pools.try_for_each(|pool| registrant.check_may_register(pool))?;
         }
         self.check_addresses(stored, arrivals)
     }
@@ -174,10 +174,10 @@ impl State {
     pub(crate) fn check_addresses(
         &self,
         stored: &Service,
-        arrivals: &[Arrival<'_>],
+        arrivals: &[IncomingEndpoint<'_>],
     ) -> Result<(), Rejection> {
         if let Some((pool, endpoint)) =
-            arrivals.iter().find(|it| admits(stored, **it) == Some(false))
+            arrivals.iter().find(|it| pool_admits_address(stored, **it) == Some(false))
         {
             return Err(Rejection::Denied {
                 problem: format!(
@@ -192,12 +192,12 @@ impl State {
         if !self.restricts_registration() {
             return Ok(());
         }
-        check_secrets(stored, arrivals)?;
+        check_secret_destinations(stored, arrivals)?;
         // Reverting a provisional change restores its secrets, and keeps the new endpoints.
         let mut undos = self.data.pending.values().flat_map(|run| &run.changes);
         undos.try_for_each(|undo| match &undo.before {
             Some(Declaration::Service(before)) if before.id == stored.id => {
-                check_secrets(before, arrivals)
+                check_secret_destinations(before, arrivals)
             }
             _ => Ok(()),
         })
@@ -208,15 +208,20 @@ fn find_pool<'a>(service: &'a Service, name: &PoolName) -> Option<&'a Pool> {
     service.pools.iter().find(|pool| pool.name == *name)
 }
 
-fn admits(service: &Service, (pool, endpoint): Arrival<'_>) -> Option<bool> {
+fn pool_admits_address(service: &Service, (pool, endpoint): IncomingEndpoint<'_>) -> Option<bool> {
     find_pool(service, pool)?.admits_address(endpoint)
 }
 
 /// Refuses an endpoint that would receive a sealed secret at an address which its pool does not list.
-fn check_secrets(service: &Service, arrivals: &[Arrival<'_>]) -> Result<(), Rejection> {
+fn check_secret_destinations(
+    service: &Service,
+    arrivals: &[IncomingEndpoint<'_>],
+) -> Result<(), Rejection> {
     let unlisted: Vec<_> = arrivals
         .iter()
-        .filter(|it| find_pool(service, it.0).is_some() && admits(service, **it) != Some(true))
+        .filter(|it| {
+            find_pool(service, it.0).is_some() && pool_admits_address(service, **it) != Some(true)
+        })
         .collect();
     if unlisted.is_empty() {
         return Ok(());

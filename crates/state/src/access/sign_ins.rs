@@ -71,13 +71,13 @@ pub fn revocation_key(subject: &str) -> String {
 
 impl Credentials {
     /// Returns the time at which an actor's ID tokens and sessions were last revoked.
-    pub fn subject_revoked_at(&self, actor: &Actor) -> Option<Timestamp> {
+    pub fn subject_revocation_time(&self, actor: &Actor) -> Option<Timestamp> {
         self.revoked_subjects.get(&revocation_key(&actor.subject())).copied()
     }
 
     /// Returns `true` if the actor's ID token that was issued at this time is revoked.
     pub fn is_subject_revoked(&self, actor: &Actor, issued_at: Timestamp) -> bool {
-        self.subject_revoked_at(actor).is_some_and(|revoked_at| issued_at <= revoked_at)
+        self.subject_revocation_time(actor).is_some_and(|revoked_at| issued_at <= revoked_at)
     }
 
     /// Returns `true` if the actor's session that started at this time is revoked or signed out.

@@ -156,7 +156,9 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
         }
         Some(F::ApprovalPending) => about_request(view, key, "needs an approval"),
         Some(F::ConfigDrift) => who_drifted(view, key, subject),
-        Some(F::CredentialExpires) => expiry::summary(subject, label_of(view, key, "expires")),
+        Some(F::CredentialExpires) => {
+            expiry::alert_summary(subject, label_of(view, key, "expires"))
+        }
         Some(F::EmergencyChange) => about_request(view, key, "made an emergency change"),
         Some(F::EmergencyReviewOverdue) => about_request(view, key, "is overdue for a review"),
         Some(F::AuditAltered) => format!("the audit store of agent {subject} was altered on disk"),
@@ -244,7 +246,7 @@ fn about_run(view: &View, id: &str, step: &str) -> String {
 }
 
 /// Returns the deliveries of the service that an alert is about.
-fn deliveries<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySummary<'a>> {
+fn deliveries_for_alert<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySummary<'a>> {
     let status = key.service().and_then(|id| view.services.get(&id));
     status.map(|status| DeliverySummary::all(view, status)).unwrap_or_default()
 }
@@ -253,13 +255,14 @@ fn deliveries<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySummary<'a>> {
 fn provider_outage<'a>(view: &'a View, key: &AlertKey) -> Option<DeliverySummary<'a>> {
     let status = view.services.get(&key.service()?)?;
     status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
-    deliveries(view, key).into_iter().find(|it| it.outage() == Outage::Major)
+    deliveries_for_alert(view, key).into_iter().find(|it| it.outage() == Outage::Major)
 }
 
 /// The subject is a service with a provider, a provider, or below logic version 19 an agent.
 fn describe_provider_alert(view: &View, key: &AlertKey, subject: &str, provider: &str) -> String {
     if !provider.is_empty() {
-        let mut lagging = deliveries(view, key).into_iter().filter(|it| it.cause.is_some());
+        let mut lagging =
+            deliveries_for_alert(view, key).into_iter().filter(|it| it.cause.is_some());
         return match lagging.find(|it| it.delivery.provider.as_str() == provider) {
             Some(summary) => format!("{subject}: {}", summary.describe(view)),
             None => format!("{subject}: DNS provider {provider} is behind"),
@@ -290,7 +293,7 @@ fn describe_provider_alert(view: &View, key: &AlertKey, subject: &str, provider:
 
 /// Says that a pool has failed, and which one serves.
 fn where_clients_go(view: &View, key: &AlertKey, service: &str, pool: &str) -> String {
-    if let Some(lag) = deliveries(view, key).iter().find(|it| it.is_behind()) {
+    if let Some(lag) = deliveries_for_alert(view, key).iter().find(|it| it.is_behind()) {
         return format!("pool {pool} of {service} has failed, but {}", lag.describe(view));
     }
     let status = key.service().and_then(|id| view.services.get(&id));
@@ -363,19 +366,20 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
         return format!("{service} is not accepting writes, because {}{diagnosis}", outage.cause);
     }
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
-    let why = why.or_else(|| harmful_pin(view, key).map(|pin| pin.to_string()));
+    let why = why.or_else(|| pin_blocking_failover(view, key).map(|pin| pin.to_string()));
     let why = provider_outage(view, key).map(|it| it.describe(view)).or(why);
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
         return format!("{service} has no primary: only standbys are up");
     }
     let is_ipv4 = view.alerts.get(key).is_some_and(|alert| alert.labels.get("family") == "ipv4");
-    let impact = if is_ipv4 { " for IPv4 clients".into() } else { outage_extent(view, key) };
+    let impact =
+        if is_ipv4 { " for IPv4 clients".into() } else { describe_outage_extent(view, key) };
     format!("{service} is down{impact}{why}{diagnosis}")
 }
 
 /// Says how much of a service is down. Once the alert has resolved, the view no longer shows that.
-fn outage_extent(view: &View, key: &AlertKey) -> String {
+fn describe_outage_extent(view: &View, key: &AlertKey) -> String {
     let is_firing = view.alerts.get(key).is_some_and(|alert| alert.is_firing());
     let Some(status) = key.service().and_then(|id| view.services.get(&id)).filter(|_| is_firing)
     else {
@@ -491,7 +495,7 @@ fn strongest_pool_override(
 }
 
 /// Returns the pin that keeps a service on its pool, although an endpoint elsewhere is up.
-fn harmful_pin(view: &View, key: &AlertKey) -> Option<Intent> {
+fn pin_blocking_failover(view: &View, key: &AlertKey) -> Option<Intent> {
     let status = view.services.get(&key.service()?)?;
     status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
     strongest_pool_override(
@@ -532,7 +536,7 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
             format!("holdfast approval show {subject}")
         }
         (Some(F::ConfigDrift), _) => "holdfast drift list".into(),
-        (Some(F::CredentialExpires), _) => expiry::remedy(subject),
+        (Some(F::CredentialExpires), _) => expiry::renewal_command(subject),
         (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
         (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {

@@ -20,8 +20,8 @@ pub fn provider_warning(
     provider: &DnsProvider,
     service: &Service,
 ) -> Option<String> {
-    let is_plain = !provider.expresses_weights(&service.dns.name);
-    let mut lost = client_rules(service);
+    let is_plain = !provider.uses_weighted_records(&service.dns.name);
+    let mut lost = client_dependent_rules(service);
     if is_plain && exceeds_weight_ratio(service, 1) {
         lost.push("weights".into());
     } else if exceeds_weight_ratio(service, PROVIDER_MAX_RATIO) {
@@ -38,22 +38,28 @@ pub fn provider_warning(
     if service.failover.all_down == AllDown::FailClosed {
         lost.push("fail_closed".into());
     }
-    warning(service, &format!("dnsprovider {name}"), &lost)
+    unsupported_rules_warning(service, &format!("dnsprovider {name}"), &lost)
 }
 
 /// Returns warnings about the rules of a service that proxies cannot express.
 pub fn proxy_warnings(service: &Service) -> Vec<String> {
-    let all = warning(service, "xDS, HAProxy and the decision URL", &client_rules(service));
+    let all = unsupported_rules_warning(
+        service,
+        "xDS, HAProxy and the decision URL",
+        &client_dependent_rules(service),
+    );
     let weights = exceeds_weight_ratio(service, HAPROXY_MAX_RATIO)
         .then(|| format!("weights beyond {HAPROXY_MAX_RATIO}:1"));
-    all.into_iter().chain(warning(service, "HAProxy", weights.as_slice())).collect()
+    all.into_iter()
+        .chain(unsupported_rules_warning(service, "HAProxy", weights.as_slice()))
+        .collect()
 }
 
 /// Returns a warning if a provider cannot shift a part of a service's traffic.
 pub(crate) fn partial_shift_warning(resources: &Resources, service: &Service) -> Option<String> {
     let dns = Some(&service.dns).filter(|dns| dns.external)?;
-    let mut providers = DnsProvider::writing(resources, &dns.name);
-    let (name, _) = providers.find(|(_, provider)| !provider.expresses_weights(&dns.name))?;
+    let mut providers = DnsProvider::providers_for_name(resources, &dns.name);
+    let (name, _) = providers.find(|(_, provider)| !provider.uses_weighted_records(&dns.name))?;
     Some(format!(
         "dnsprovider {name} cannot express a partial share of {}, because plain records share \
          traffic equally; see {GUIDE}",
@@ -62,7 +68,7 @@ pub(crate) fn partial_shift_warning(resources: &Resources, service: &Service) ->
 }
 
 /// Names the rules that give different clients different answers.
-fn client_rules(service: &Service) -> Vec<String> {
+fn client_dependent_rules(service: &Service) -> Vec<String> {
     let mut rules = Vec::new();
     if matches!(service.policy, Policy::Sticky | Policy::Steered(_)) {
         rules.push(format!("the per-client steering of policy {}", service.policy.label()));
@@ -82,7 +88,7 @@ fn exceeds_weight_ratio(service: &Service, ratio: u64) -> bool {
     service.policy.spread().is_one() && range.is_some_and(|(min, max)| *max > min * ratio)
 }
 
-fn warning(service: &Service, output: &str, lost: &[String]) -> Option<String> {
+fn unsupported_rules_warning(service: &Service, output: &str, lost: &[String]) -> Option<String> {
     (!lost.is_empty()).then(|| {
         format!(
             "service {}: {output} cannot express {}; see {GUIDE}",

@@ -29,7 +29,7 @@ use self::overrides::attribution;
 pub use self::overrides::{OverrideState, OverrideSummary, UnmetReason};
 use self::readiness::ClusterFacts;
 pub use self::readiness::{FailoverObstacle, FailoverReadiness};
-pub(crate) use self::records::RecordReader;
+pub(crate) use self::records::IntentReader;
 use crate::view::View;
 
 /// The summary of one service.
@@ -53,7 +53,7 @@ pub struct ServiceSummary<'a> {
 #[derive(Debug)]
 pub struct Summarizer<'a> {
     view: &'a View,
-    records: RecordReader<'a>,
+    records: IntentReader<'a>,
     cluster: ClusterFacts<'a>,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Summarizer<'a> {
     pub fn new(view: &'a View, now: Timestamp, has_quorum: bool) -> Self {
         Self {
             view,
-            records: RecordReader::new(view),
+            records: IntentReader::new(view),
             cluster: ClusterFacts::new(view, now, has_quorum),
         }
     }
@@ -76,7 +76,7 @@ impl<'a> Summarizer<'a> {
         };
         ServiceSummary {
             serving_pools: status.spec.pools.iter().map(|it| &it.name).filter(is_serving).collect(),
-            away_from: away_from(status),
+            away_from: vacated_pool(status),
             last_move: status.guidance.last_move.as_deref(),
             overrides: OverrideSummary::all(status, &records),
             failover: self.cluster.readiness(status, &records),
@@ -85,7 +85,7 @@ impl<'a> Summarizer<'a> {
     }
 }
 
-fn away_from(status: &ServiceStatus) -> Option<&PoolName> {
+fn vacated_pool(status: &ServiceStatus) -> Option<&PoolName> {
     let mut pools = status.spec.pools.iter().filter(|pool| !pool.endpoints.is_empty());
     let preferred = pools.clone().min_by_key(|pool| pool.priority)?;
     let reported = status.selection.reported_pool()?;

@@ -219,9 +219,9 @@ impl BackupLedger {
     }
 
     /// Removes and returns the backups that exist only on the hosts of lost agents, oldest first.
-    pub fn remove_lost(&mut self, is_lost: impl Fn(&str) -> bool) -> Vec<BackupEntry> {
+    pub fn remove_lost_backups(&mut self, is_lost: impl Fn(&str) -> bool) -> Vec<BackupEntry> {
         let is_gone = |entry: &BackupEntry| {
-            is_lost(&entry.agent) && entry.is_in_directory() && !self.is_shared(&entry.store)
+            is_lost(&entry.agent) && entry.is_in_directory() && !self.is_store_shared(&entry.store)
         };
         let (gone, kept) = self.entries.iter().cloned().partition(is_gone);
         self.entries = kept;
@@ -229,7 +229,7 @@ impl BackupLedger {
     }
 
     /// Returns `true` if an agent has continued or rehearsed another agent's backup in this store.
-    fn is_shared(&self, store: &str) -> bool {
+    fn is_store_shared(&self, store: &str) -> bool {
         let continued = self.entries.iter().map(|entry| (&entry.agent, &entry.follows));
         let rehearsed = self.proven.iter().map(|rehearsal| (&rehearsal.agent, &rehearsal.name));
         continued.chain(rehearsed).any(|(reader, name)| {

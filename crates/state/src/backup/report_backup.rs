@@ -69,7 +69,8 @@ impl State {
         let forgets_backups = self.data.logic_version >= LOST_BACKUPS;
         for agent in gone {
             let ledger = Arc::make_mut(self.data.unindexed().backups);
-            if forgets_backups && let Some(newest) = ledger.remove_lost(|name| name == agent).pop()
+            if forgets_backups
+                && let Some(newest) = ledger.remove_lost_backups(|name| name == agent).pop()
             {
                 // The replacement is due at once, but gets time to finish before an alert.
                 ledger.since = ledger.since.max(newest.taken_at);

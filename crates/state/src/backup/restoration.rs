@@ -21,7 +21,7 @@ const SKIPPED_SERIALS: (u64, u64) = (1 << 22, 100);
 const MOST_SKIPPED_SERIALS: u32 = 1 << 30;
 
 /// Checks the pause after a restore; zero means none. Errors: the allowed range.
-pub fn check_pause(pause: Duration) -> Result<(), &'static str> {
+pub fn check_pause_duration(pause: Duration) -> Result<(), &'static str> {
     let allowed = Duration::from_secs(1)..=Duration::from_hours(30 * 24);
     if pause.is_zero() || allowed.contains(&pause) {
         Ok(())

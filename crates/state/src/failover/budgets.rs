@@ -33,7 +33,7 @@ impl ServiceState {
     }
 
     /// Returns the time of the oldest verdict on a failed endpoint in the answer, if there is one.
-    pub(crate) fn failed_at(&self) -> Option<Timestamp> {
+    pub(crate) fn earliest_failure_time(&self) -> Option<Timestamp> {
         if !self.has_failures() {
             return None;
         }
@@ -57,7 +57,7 @@ impl State {
     }
 
     /// Returns the time until which a service must wait for the group's budget, if it must.
-    pub(super) fn move_budget_wait(&mut self, id: &ServiceId) -> Option<Timestamp> {
+    pub(super) fn move_budget_wait_end(&mut self, id: &ServiceId) -> Option<Timestamp> {
         self.group_full_until().or_else(|| {
             let size = self.data.settings.max_moves? as usize;
             let reserved = self.reserved_budget(id, BlockReason::GroupBudget, size)?;
@@ -90,14 +90,14 @@ impl State {
             return None;
         }
         let service = self.data.services.get(id)?;
-        let failed_at = service.failed_at();
+        let failed_at = service.earliest_failure_time();
         // A failback comes after the failovers of all tiers.
         let tier = if failed_at.is_some() { service.tier() } else { u8::MAX };
-        let waiting = self.index.tiers.waiting_above(tier, budget);
+        let waiting = self.index.tiers.count_waiting_in_higher_tiers(tier, budget);
         let reserved =
             match failed_at.map(|at| at + RESERVATION_PERIOD.min(self.data.settings.window)) {
                 Some(until) if self.data.at < until => {
-                    let may_fail = self.index.tiers.above(tier).min(size / 2);
+                    let may_fail = self.index.tiers.count_in_higher_tiers(tier).min(size / 2);
                     ReservedBudget { amount: waiting.max(may_fail), until }
                 }
                 _ => ReservedBudget { amount: waiting, until: self.data.at + RETRY },

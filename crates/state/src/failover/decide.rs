@@ -45,15 +45,15 @@ impl State {
         let now = self.data.at;
         let service = self.data.services.get(id)?;
         let allows_cname = service.allows_cname(&self.data);
-        let records = self.intents_of(service);
+        let records = self.service_intents(service);
         let is_paused = self.paused_until(id).is_some();
-        self.follow_evacuations(work, id, &records);
+        self.record_evacuation_changes(work, id, &records);
         let excused = self.diagnose_writer(work, id);
         self.change_service(id, |service, _| {
             service.forget_old_moves(now);
             let report_expiry = service.expire_headroom(now);
             let mut health = service.observed_health(occasion.stale);
-            service.count_as_up(&excused, &mut health);
+            service.treat_endpoints_as_up(&excused, &mut health);
             pipeline::apply_overrides(&service.spec, &records, &mut health);
             service.apply_roles(&mut health);
             service.apply_ejections(work, &mut health, &records, now);
@@ -83,7 +83,7 @@ impl State {
             decision.recheck = decision
                 .recheck
                 .into_iter()
-                .chain(service.evacuation_retry(now))
+                .chain(service.evacuation_retry_time(now))
                 .chain(report_expiry)
                 .min();
             DecisionWithInputs { decision, health, former_records }
@@ -113,7 +113,7 @@ impl ServiceState {
     }
 
     /// Keeps endpoints that are down in the selection.
-    fn count_as_up(&self, names: &[EndpointName], health: &mut Health) {
+    fn treat_endpoints_as_up(&self, names: &[EndpointName], health: &mut Health) {
         for name in names {
             if let Some((health, state)) = health.get_mut(name).zip(self.endpoints.get(name)) {
                 health.judged = Verdict::Up;
@@ -146,12 +146,12 @@ impl ServiceState {
 
     /// Makes a pool home at an operator's request, which no gate holds.
     pub(crate) fn set_home_pool(&mut self, pool: &PoolName) {
-        self.admit_healthy(pool);
+        self.admit_healthy_endpoints(pool);
         self.automatic.active = Some(pool.clone());
     }
 
     /// Admits the endpoints of a pool that are up, even if a gate holds their return.
-    pub(super) fn admit_healthy(&mut self, pool: &PoolName) {
+    pub(super) fn admit_healthy_endpoints(&mut self, pool: &PoolName) {
         for (_, endpoint) in self.spec.endpoints().filter(|(it, _)| it.name == *pool) {
             let state = self.endpoints.get(&endpoint.name);
             if state.is_some_and(|state| state.verdict == Verdict::Up && !state.ejected) {

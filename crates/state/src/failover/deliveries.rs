@@ -20,7 +20,7 @@ use crate::{ServiceState, State};
 
 impl ServiceState {
     /// Returns the delivery that has lagged for longest.
-    pub(crate) fn undelivered(&self) -> Option<&Delivery> {
+    pub(crate) fn oldest_pending_delivery(&self) -> Option<&Delivery> {
         let lagging = self.deliveries.iter().filter(|it| !it.is_delivered());
         lagging.min_by_key(|it| it.lag.as_ref().map(|lag| lag.since))
     }
@@ -47,7 +47,7 @@ impl ServiceState {
 }
 
 /// Describes a lag for the note of a run or a drill. The text is stored and hashed.
-pub(crate) fn lag_note(delivery: &Delivery, failing: &FailingProviders) -> String {
+pub(crate) fn describe_delivery_lag(delivery: &Delivery, failing: &FailingProviders) -> String {
     let why = delivery.problem(failing).map(|it| format!(": {it}")).unwrap_or_default();
     format!("DNS provider {} has not accepted the answer{why}", delivery.provider)
 }
@@ -59,7 +59,7 @@ impl State {
         let dns = &service.spec.dns;
         let mut updated = Vec::new();
         if dns.external && self.data.logic_version >= PROVIDER_DELIVERY {
-            let providers = DnsProvider::writing(&self.data.resources, &dns.name);
+            let providers = DnsProvider::providers_for_name(&self.data.resources, &dns.name);
             updated.extend(providers.map(|(name, _)| self.updated_delivery(service, name)));
         }
         if updated != service.deliveries {
@@ -103,7 +103,7 @@ impl State {
     }
 
     /// Follows a provider that was added, changed or deleted.
-    pub(crate) fn provider_changed(&mut self, key: &ResourceKey) {
+    pub(crate) fn handle_provider_change(&mut self, key: &ResourceKey) {
         if key.kind != ResourceKind::DnsProvider {
             return;
         }

@@ -72,8 +72,8 @@ impl State {
         touch: Touch,
         stale: &BTreeSet<EndpointName>,
     ) {
-        let budget_full_until = self.move_budget_wait(id);
-        let (covered, recheck) = self.settle_windows_and_faults(work, id);
+        let budget_full_until = self.move_budget_wait_end(id);
+        let (covered, recheck) = self.evaluate_windows_and_faults(work, id);
         let Some(service) = self.data.services.get(id) else { return };
         let leader = self.leader_of_moves(id);
         let limits = Limits {
@@ -112,7 +112,7 @@ impl State {
     }
 
     /// Returns what windows may do to a service, and when to ask again. Ends a fault that must yield.
-    fn settle_windows_and_faults(
+    fn evaluate_windows_and_faults(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -180,7 +180,7 @@ impl State {
                 service.guidance.shifted_at = Some(at);
             }
             if *data.logic_version >= OVERRIDE_RECORDS {
-                service.note_move(cause, &from, former_records);
+                service.record_last_move(cause, &from, former_records);
             }
             let event = Event::SelectionChanged {
                 epoch: service.epoch,

@@ -35,12 +35,12 @@ impl State {
             return None;
         }
         let service = self.data.services.get(id)?;
-        let records = self.commanded_intents(service);
+        let records = self.operator_intents(service);
         let drained = service
             .spec
             .endpoints()
             .filter(|(pool, endpoint)| avoidance(&records, &pool.name, &endpoint.name).is_some());
-        let mut planned = self.in_maintenance(&service.spec);
+        let mut planned = self.endpoints_in_maintenance(&service.spec);
         planned.extend(drained.map(|(_, endpoint)| endpoint.name.clone()));
         let is_observed_only = service.spec.failover.mode == Mode::Observe;
         Some(ExpectedDowntime { is_observed_only, planned })

@@ -39,7 +39,7 @@ impl State {
         self.change_service(id, |service, _| {
             service.forget_old_moves(at);
             let mut health = service.observed_health(occasion.stale);
-            apply_orders(&service.spec, &orders, covered, &mut health);
+            apply_overrides_to_health(&service.spec, &orders, covered, &mut health);
             service.apply_roles(&mut health);
             let pin = pin_of(&service.spec, &orders);
             service.lay_guidance(&mut health, pin.map(|(pool, _)| pool), leader);
@@ -112,7 +112,12 @@ impl State {
     }
 }
 
-fn apply_orders(spec: &Service, orders: &[Override], covered: &Covered, health: &mut Health) {
+fn apply_overrides_to_health(
+    spec: &Service,
+    orders: &[Override],
+    covered: &Covered,
+    health: &mut Health,
+) {
     for (pool, Endpoint { name, .. }) in spec.endpoints() {
         let Some(health) = health.get_mut(name) else { continue };
         let pool = Some(&pool.name);

@@ -35,14 +35,14 @@ impl State {
 
 impl ServiceState {
     /// Returns the pool of this name, if reports about it count.
-    fn reporting_pool(&self, name: &PoolName) -> Option<&Pool> {
+    fn pool_using_headroom_reports(&self, name: &PoolName) -> Option<&Pool> {
         let pool = self.spec.pools.iter().find(|pool| pool.name == *name);
-        pool.filter(|_| self.spec.failover.without_headroom.uses_reports())
+        pool.filter(|_| self.spec.failover.without_headroom.uses_headroom_reports())
     }
 
     /// Returns a pool's capacity after a report; `None` if the report does not determine one.
     fn capacity_after_report(&self, name: &PoolName, report: Headroom) -> Option<u16> {
-        let pool = self.reporting_pool(name)?;
+        let pool = self.pool_using_headroom_reports(name)?;
         let served = &self.selection.served;
         let is_idle = served.iter().all(|it| it.pool != *name);
         let served_names = self.selection.served_names();
@@ -80,7 +80,9 @@ impl ServiceState {
     pub(super) fn expire_headroom(&mut self, now: Timestamp) -> Option<Timestamp> {
         let expiry = |report: &Headroom| report.at + Headroom::FRESH_FOR;
         let mut fresh = (*self.guidance.capacities).clone();
-        fresh.retain(|pool, report| now < expiry(report) && self.reporting_pool(pool).is_some());
+        fresh.retain(|pool, report| {
+            now < expiry(report) && self.pool_using_headroom_reports(pool).is_some()
+        });
         // Mutable access would allocate the guidance of every service.
         if fresh != *self.guidance.capacities {
             self.guidance.capacities = fresh.into();

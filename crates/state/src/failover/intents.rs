@@ -26,10 +26,10 @@ use crate::{ServiceState, State};
 
 impl State {
     /// Returns all override records of a service.
-    pub(crate) fn intents_of(&self, service: &ServiceState) -> Vec<Intent> {
-        let mut records = self.commanded_intents(service);
+    pub(crate) fn service_intents(&self, service: &ServiceState) -> Vec<Intent> {
+        let mut records = self.operator_intents(service);
         for record in self.window_intents(&service.spec) {
-            records.extend(service.split_by_admission(record));
+            records.extend(service.split_drain_by_admission(record));
         }
         records.extend(self.ttl_intent(service));
         records.extend(self.drill_intent(service));
@@ -39,7 +39,7 @@ impl State {
     }
 
     /// Returns the records of overrides, plans and evacuations.
-    pub(super) fn commanded_intents(&self, service: &ServiceState) -> Vec<Intent> {
+    pub(super) fn operator_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let overrides = self.orders_of(&service.spec.id);
         let mut records: Vec<Intent> =
             overrides.flat_map(|stored| Intent::from_override(stored, &service.spec)).collect();
@@ -50,7 +50,8 @@ impl State {
 
     fn plan_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let Some(placed) = &service.guidance.placement else { return Vec::new() };
-        let drain = plan_drain(placed, self.data.runs.get(&RunId(placed.run)).map(|run| &**run));
+        let drain =
+            plan_drain_intent(placed, self.data.runs.get(&RunId(placed.run)).map(|run| &**run));
         let guide = service.guide(self.data.logic_version);
         let mut records = Vec::new();
         if let Some(pool) = guide.preferred {
@@ -145,7 +146,7 @@ impl State {
 
 impl ServiceState {
     /// Divides a window's drain into the part that safety rules have admitted, and the rest.
-    fn split_by_admission(&self, record: Intent) -> Vec<Intent> {
+    fn split_drain_by_admission(&self, record: Intent) -> Vec<Intent> {
         let IntentSelector::Endpoints(wanted) = &record.selector else {
             return Vec::from([record]);
         };
@@ -179,7 +180,7 @@ impl ServiceState {
     }
 
     /// Records what has changed the answer, given the records of the decision before.
-    pub(super) fn note_move(&mut self, cause: Cause, from: &Selection, former: &[Intent]) {
+    pub(super) fn record_last_move(&mut self, cause: Cause, from: &Selection, former: &[Intent]) {
         if matches!(cause, Cause::Declared | Cause::Judged) {
             if self.guidance.last_move.is_some() {
                 self.guidance.last_move = None;
@@ -192,7 +193,9 @@ impl ServiceState {
         // A switchover changes the answer some entries after the record that asked for it.
         let is_newly_met = |it: &&Intent| !it.is_followed(from) && it.is_followed(&self.selection);
         let lasting = present.iter().filter(is_newly_met).map(|record| (record, false));
-        let by = strongest(begun).or_else(|| strongest(ended)).or_else(|| strongest(lasting));
+        let by = strongest_traffic_intent(begun)
+            .or_else(|| strongest_traffic_intent(ended))
+            .or_else(|| strongest_traffic_intent(lasting));
         let by = by.filter(|_| cause == Cause::Ordered);
         let has_ended =
             by.is_some_and(|(it, has_ended)| has_ended && it.owner != IntentOwner::Failback);
@@ -203,7 +206,7 @@ impl ServiceState {
 }
 
 /// Returns the record that avoids the pools which a plan has drained.
-pub(crate) fn plan_drain(placed: &ServicePlacement, run: Option<&PlanRun>) -> Intent {
+pub(crate) fn plan_drain_intent(placed: &ServicePlacement, run: Option<&PlanRun>) -> Intent {
     let drained = IntentSelector::Pools(placed.layout.drained.clone());
     Intent {
         actor: run.map(|run| run.by.name.clone()).unwrap_or_default(),
@@ -213,7 +216,9 @@ pub(crate) fn plan_drain(placed: &ServicePlacement, run: Option<&PlanRun>) -> In
 }
 
 /// Returns the strongest record that can move traffic.
-fn strongest<'a>(records: impl Iterator<Item = (&'a Intent, bool)>) -> Option<(&'a Intent, bool)> {
+fn strongest_traffic_intent<'a>(
+    records: impl Iterator<Item = (&'a Intent, bool)>,
+) -> Option<(&'a Intent, bool)> {
     records
         .filter(|(it, _)| it.obstacle.is_none() && it.precedence() > Precedence::Automatic)
         .max_by_key(|(it, _)| it.precedence())

@@ -24,7 +24,7 @@ impl ServiceState {
         self.endpoints.get(endpoint).is_some_and(|state| state.verdict == Verdict::Down)
     }
 
-    fn fails_clients(&self, name: &EndpointName) -> bool {
+    fn is_failing_for_clients(&self, name: &EndpointName) -> bool {
         // The verdict on an ejected endpoint comes and goes, but its page must not.
         let state = self.endpoints.get(name);
         state.is_some_and(|it| it.verdict == Verdict::Down || it.ejected)
@@ -32,18 +32,26 @@ impl ServiceState {
     }
 
     /// Returns the number of served endpoints that fail their clients.
-    fn count_failing_served(&self) -> usize {
+    fn count_failing_served_endpoints(&self) -> usize {
         if !self.has_failures() && !self.spec.follows_primary() {
             return 0;
         }
-        self.selection.served.iter().filter(|one| self.fails_clients(&one.endpoint)).count()
+        self.selection
+            .served
+            .iter()
+            .filter(|one| self.is_failing_for_clients(&one.endpoint))
+            .count()
     }
 
     /// Returns the outage that an outdated answer causes for the clients of a provider.
     pub(crate) fn provider_outage(&self, delivery: &Delivery) -> Outage {
         let outdated = self.outdated_provider_answer(delivery);
-        let dead = outdated.endpoints.iter().filter(|it| self.fails_clients(&it.endpoint)).count();
-        outage_among(dead, &outdated)
+        let dead = outdated
+            .endpoints
+            .iter()
+            .filter(|it| self.is_failing_for_clients(&it.endpoint))
+            .count();
+        outage_from_failure_count(dead, &outdated)
     }
 
     /// Returns the address family whose clients get no working address, unless all is down.
@@ -63,7 +71,7 @@ impl ServiceState {
 }
 
 /// Returns the outage of an answer in which `dead` endpoints fail.
-pub(crate) fn outage_among(dead: usize, answer: &OutdatedAnswer) -> Outage {
+pub(crate) fn outage_from_failure_count(dead: usize, answer: &OutdatedAnswer) -> Outage {
     match dead {
         _ if answer.is_empty => Outage::Major,
         0 => Outage::None,
@@ -77,13 +85,15 @@ pub(crate) fn outage_among(dead: usize, answer: &OutdatedAnswer) -> Outage {
 /// A provider counts only once it is overdue, so that an ordinary failover pages nobody.
 pub(crate) fn outage_of(data: &Snapshot, service: &ServiceState) -> Outage {
     let overdue = service.deliveries.iter().filter(|it| it.is_overdue());
-    overdue.map(|it| service.provider_outage(it)).fold(outage_of_answer(data, service), Outage::max)
+    overdue
+        .map(|it| service.provider_outage(it))
+        .fold(current_answer_outage(data, service), Outage::max)
 }
 
 /// Returns the outage with the current answer. Most clients of IPv6 can fall back to IPv4.
-pub(crate) fn outage_of_answer(data: &Snapshot, service: &ServiceState) -> Outage {
+pub(crate) fn current_answer_outage(data: &Snapshot, service: &ServiceState) -> Outage {
     let (served, family) = (&service.selection.served, service.failing_family(data));
-    let dead = service.count_failing_served();
+    let dead = service.count_failing_served_endpoints();
     let is_whole = service.selection.refused || dead > 0 && dead == served.len();
     if is_whole
         || service.write_outage().is_some_and(|it| it.alerts)

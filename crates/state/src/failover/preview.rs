@@ -148,7 +148,7 @@ impl State {
     }
 
     /// Changes a copy of a service's data, and decides for it. Errors: the change is refused.
-    pub(crate) fn preview_decision_after(
+    pub(crate) fn preview_decision_after_change(
         &mut self,
         id: &ServiceId,
         change: impl FnOnce(&mut Self, &mut ApplyContext<'_>) -> Result<(), Rejection>,

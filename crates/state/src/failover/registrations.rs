@@ -76,11 +76,11 @@ impl ServiceState {
         endpoint: &Endpoint,
         lease: Option<&String>,
     ) -> bool {
-        self.has_registered_using_index(&EndpointIndex::new(&self.spec), pool, endpoint, lease)
+        self.is_registered_in_index(&EndpointIndex::new(&self.spec), pool, endpoint, lease)
     }
 
     /// As [`Self::has_registered`], with an index of the stored service.
-    fn has_registered_using_index(
+    fn is_registered_in_index(
         &self,
         index: &EndpointIndex<'_>,
         pool: &PoolName,
@@ -104,7 +104,7 @@ impl ServiceState {
             own.filter(|name| request.replace && !wanted.contains(name)).cloned().collect();
         let index = EndpointIndex::new(&self.spec);
         let is_new = |one: &&PoolEndpoint| {
-            !self.has_registered_using_index(&index, &one.pool, &one.endpoint, Some(lease))
+            !self.is_registered_in_index(&index, &one.pool, &one.endpoint, Some(lease))
         };
         let new: Vec<_> = request.endpoints.iter().filter(is_new).collect();
         (!gone.is_empty() || !new.is_empty()).then_some(LeaseChange { gone, new })
@@ -166,14 +166,14 @@ impl State {
     }
 
     /// Refuses a manifest that lists an endpoint which a lease holds. It may adopt a shared one unchanged.
-    pub(super) fn check_leases_kept(&self, declared: &Service) -> Result<(), Rejection> {
+    pub(super) fn check_no_lease_conflict(&self, declared: &Service) -> Result<(), Rejection> {
         let stored = self.data.services.get(&declared.id).filter(|_| self.restricts_registration());
         let Some(stored) = stored else { return Ok(()) };
         let index = EndpointIndex::new(&stored.spec);
         for (pool, endpoint) in declared.endpoints() {
             let shared = stored.leased.get(&endpoint.name).filter(|lease| *lease == SHARED_LEASE);
             if shared.is_none()
-                || !stored.has_registered_using_index(&index, &pool.name, endpoint, shared)
+                || !stored.is_registered_in_index(&index, &pool.name, endpoint, shared)
             {
                 self.check_unleased(stored, &endpoint.name)?;
             }
@@ -208,7 +208,7 @@ impl State {
         let lease = work.entry.actor.lease_id(&request.lease);
         let state = match (self.service(id), &request.create) {
             (Err(_), Some(manifest)) if manifest.id == *id => {
-                return self.create_and_register(work, request, manifest);
+                return self.create_service_from_registration(work, request, manifest);
             }
             (stored, _) => stored?,
         };
@@ -240,7 +240,7 @@ impl State {
     }
 
     /// Creates a service with its first endpoints. Nothing is stored before both have been checked.
-    fn create_and_register(
+    fn create_service_from_registration(
         &mut self,
         work: &mut ApplyContext<'_>,
         request: &LeasedRegistration,

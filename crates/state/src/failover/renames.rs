@@ -25,7 +25,7 @@ use crate::pipeline::ApplyContext;
 use crate::recovery::run::RunTarget;
 use crate::{ServiceState, State};
 
-type Member<'a> = (&'a Pool, &'a Endpoint);
+type PoolMember<'a> = (&'a Pool, &'a Endpoint);
 
 /// New names by old ones.
 struct Names<N> {
@@ -96,12 +96,12 @@ struct Renames {
 }
 
 /// Returns the servers that an edit keeps, as they were and as they will be.
-fn kept_servers<'a>(old: &'a Service, new: &'a Service) -> Vec<[Member<'a>; 2]> {
-    let mut by_address: BTreeMap<_, Vec<Member<'a>>> = BTreeMap::new();
+fn retained_servers<'a>(old: &'a Service, new: &'a Service) -> Vec<[PoolMember<'a>; 2]> {
+    let mut by_address: BTreeMap<_, Vec<PoolMember<'a>>> = BTreeMap::new();
     for (pool, endpoint) in new.endpoints() {
         by_address.entry((&endpoint.address, endpoint.port)).or_default().push((pool, endpoint));
     }
-    let successor = |(pool, endpoint): Member<'a>| {
+    let successor = |(pool, endpoint): PoolMember<'a>| {
         let same = by_address.get(&(&endpoint.address, endpoint.port))?.iter().copied();
         let closest =
             same.min_by_key(|(to, it)| (it.name != endpoint.name, to.name != pool.name))?;
@@ -111,7 +111,7 @@ fn kept_servers<'a>(old: &'a Service, new: &'a Service) -> Vec<[Member<'a>; 2]> 
 }
 
 /// Returns `true` if the server of a removed or changed endpoint stays, as any rename requires.
-fn may_rename(old: &Service, new: &Service) -> bool {
+fn may_contain_renames(old: &Service, new: &Service) -> bool {
     let mut servers = BTreeSet::new();
     for endpoint in EndpointDelta::between(old, new).removed {
         servers.insert((endpoint.port, &endpoint.address));
@@ -121,7 +121,7 @@ fn may_rename(old: &Service, new: &Service) -> bool {
 
 impl Renames {
     fn between(old: &Service, new: &Service) -> Self {
-        let kept = kept_servers(old, new);
+        let kept = retained_servers(old, new);
         let pools = kept.iter().map(|[(from, _), (to, _)]| (&from.name, &to.name));
         let endpoints = kept.iter().map(|[(_, from), (_, to)]| (&from.name, &to.name));
         Self {
@@ -135,7 +135,7 @@ impl Renames {
     }
 
     /// Returns `true` if a record names something that is removed, and whose name is reused.
-    fn reuses_name_in(&self, record: &Intent) -> bool {
+    fn intent_has_reused_name(&self, record: &Intent) -> bool {
         match &record.selector {
             IntentSelector::Pools(names) => !names.is_disjoint(&self.pools.reused),
             IntentSelector::Endpoints(names) => !names.is_disjoint(&self.endpoints.reused),
@@ -157,14 +157,14 @@ impl Renames {
         renamed
     }
 
-    fn rename_in_served(&self, served: &mut Served) {
+    fn rename_in_served_endpoint(&self, served: &mut Served) {
         self.pools.apply(&mut served.pool);
         self.endpoints.apply(&mut served.endpoint);
     }
 
     fn rename_in_answer(&self, answer: &mut Selection) {
         answer.active.iter_mut().for_each(|pool| self.pools.apply(pool));
-        answer.served.iter_mut().for_each(|served| self.rename_in_served(served));
+        answer.served.iter_mut().for_each(|served| self.rename_in_served_endpoint(served));
         if let Some(family) = &mut answer.family {
             family.pool.iter_mut().for_each(|pool| self.pools.apply(pool));
             family.endpoints.iter_mut().for_each(|endpoint| self.endpoints.apply(endpoint));
@@ -222,7 +222,11 @@ impl Renames {
         self.rename_in_guidance(&mut service.guidance);
         let rerouting = &mut *service.rerouting;
         rerouting.spots.iter_mut().for_each(|spot| self.endpoints.apply(&mut spot.endpoint));
-        rerouting.routes.values_mut().flatten().for_each(|served| self.rename_in_served(served));
+        rerouting
+            .routes
+            .values_mut()
+            .flatten()
+            .for_each(|served| self.rename_in_served_endpoint(served));
     }
 }
 
@@ -241,8 +245,13 @@ impl State {
     }
 
     /// Gives the stored service and its overrides the names of an edit.
-    pub(super) fn follow_renames(&mut self, work: &mut ApplyContext<'_>, new: &Service) {
-        if self.data.services.get(&new.id).is_none_or(|stored| !may_rename(&stored.spec, new)) {
+    pub(super) fn apply_renames(&mut self, work: &mut ApplyContext<'_>, new: &Service) {
+        if self
+            .data
+            .services
+            .get(&new.id)
+            .is_none_or(|stored| !may_contain_renames(&stored.spec, new))
+        {
             return;
         }
         let Some((stored, renames)) = self.renamed_service(new).filter(|(_, it)| !it.is_empty())
@@ -268,7 +277,7 @@ impl State {
     }
 
     /// Checks that an edit cancels no override by changing or removing a name.
-    pub(super) fn check_overrides_kept(&self, new: &Service) -> Result<(), Rejection> {
+    pub(super) fn check_edit_preserves_overrides(&self, new: &Service) -> Result<(), Rejection> {
         let Some((stored, renames)) = self.renamed_service(new) else { return Ok(()) };
         let id = &new.id;
         self.check_names_unused(stored, &renames)?;
@@ -299,13 +308,13 @@ impl State {
             );
         }
         let mut records = overrides.iter().flat_map(|it| Intent::from_override(it, &stored.spec));
-        if let Some(record) = records.find(|record| renames.reuses_name_in(record)) {
+        if let Some(record) = records.find(|record| renames.intent_has_reused_name(record)) {
             let problem = format!("{record}, and this gives that name to other servers");
             return reject_rename(problem, record.owner.end_command(id));
         }
-        let before = self.named_intents(&stored.spec, &overrides);
-        let after = self.named_intents(new, &renamed);
-        for [from, to] in kept_servers(&stored.spec, new) {
+        let before = self.name_dependent_intents(&stored.spec, &overrides);
+        let after = self.name_dependent_intents(new, &renamed);
+        for [from, to] in retained_servers(&stored.spec, new) {
             let is_renamed = from.0.name != to.0.name || from.1.name != to.1.name;
             let owners_before = override_owners(&before, from);
             let owners_after = override_owners(&after, to);
@@ -335,7 +344,7 @@ impl State {
             .data
             .runs
             .values()
-            .filter(|it| it.is_open() && self.region_changed_by(it).is_none());
+            .filter(|it| it.is_open() && self.region_changed_by_run(it).is_none());
         if !renames.pools.renamed.is_empty()
             && let Some(run) = open.find(|it| it.targets.contains_key(id))
         {
@@ -355,7 +364,7 @@ impl State {
     }
 
     /// Returns the records whose selectors can depend on names.
-    fn named_intents(&self, spec: &Service, overrides: &[Override]) -> Vec<Intent> {
+    fn name_dependent_intents(&self, spec: &Service, overrides: &[Override]) -> Vec<Intent> {
         let mut records = self.window_intents(spec);
         records.extend(overrides.iter().flat_map(|stored| Intent::from_override(stored, spec)));
         records.extend(
@@ -368,7 +377,7 @@ impl State {
 
 fn override_owners<'a>(
     records: &'a [Intent],
-    (pool, endpoint): Member<'_>,
+    (pool, endpoint): PoolMember<'_>,
 ) -> BTreeSet<&'a IntentOwner> {
     let covering = records.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name));
     covering.map(|record| &record.owner).collect()
@@ -396,7 +405,7 @@ mod tests {
         for _ in 0..1000 {
             let new = edit_endpoints(&mut dice, &old);
             let renames = !Renames::between(&old, &new).is_empty();
-            outcomes.insert((may_rename(&old, &new), renames));
+            outcomes.insert((may_contain_renames(&old, &new), renames));
             old = new;
         }
         assert_eq!(outcomes, BTreeSet::from([(false, false), (true, false), (true, true)]));

@@ -28,7 +28,8 @@ impl<'a> TallyCache<'a> {
 
     /// Returns the same as [`Observers::tally`].
     pub(crate) fn tally(&mut self, observers: Observers<'_>, check: &CheckState) -> &Tally {
-        let reusable = self.last.take().filter(|last| last.applies_to(observers, &check.opinions));
+        let reusable =
+            self.last.take().filter(|last| last.matches_inputs(observers, &check.opinions));
         let cached = reusable.unwrap_or_else(|| CachedTally {
             excluded_region: observers.excluded_region().cloned(),
             opinions: check.opinions.clone(),
@@ -39,7 +40,7 @@ impl<'a> TallyCache<'a> {
 }
 
 impl CachedTally {
-    fn applies_to(&self, observers: Observers<'_>, opinions: &Opinions) -> bool {
+    fn matches_inputs(&self, observers: Observers<'_>, opinions: &Opinions) -> bool {
         let mut pairs = self.opinions.iter().zip(opinions.iter());
         self.excluded_region.as_ref() == observers.excluded_region()
             && self.opinions.len() == opinions.len()

@@ -108,7 +108,7 @@ impl TrafficRequest<'_> {
         }
     }
 
-    fn refused(&self, why: impl core::fmt::Display, next_step: String) -> Rejection {
+    fn rejection(&self, why: impl core::fmt::Display, next_step: String) -> Rejection {
         let id = self.service;
         let action = match self.goal {
             TrafficGoal::Failover(None) => format!("fail {id} over"),
@@ -119,11 +119,11 @@ impl TrafficRequest<'_> {
         Rejection::Unsafe { problem: format!("cannot {action}: {why}"), next_step }
     }
 
-    fn refused_by(&self, record: &Intent) -> Rejection {
-        self.refused(record, record.owner.end_command(self.service))
+    fn override_rejection(&self, record: &Intent) -> Rejection {
+        self.rejection(record, record.owner.end_command(self.service))
     }
 
-    fn explain(&self) -> String {
+    fn explain_hint(&self) -> String {
         format!("holdfast explain {}", self.service)
     }
 }
@@ -136,7 +136,7 @@ impl State {
         request: &TrafficRequest<'_>,
     ) -> Result<Reply, Rejection> {
         let edits = self.preview_traffic(request)?.edits;
-        self.make_edits(work, request, &edits)?;
+        self.apply_traffic_edits(work, request, &edits)?;
         Ok(match &edits.created {
             Some(created) => Reply::Ordered { id: created.id, expires_at: created.expires_at },
             None => Reply::Stored { revision: work.index, changed: !edits.is_empty() },
@@ -157,31 +157,35 @@ impl State {
         check_order(&request.audit_reason(&edits), request.ticket, lasting)?;
         if let Some(created) = &edits.created {
             self.check_writer_override(id, &created.order)?;
-            self.check_room_for_override()?;
+            self.check_override_limit()?;
         }
 
         let mut copy = Self::restore(self.snapshot_for_service(id)?);
         let before = copy.view();
-        copy.preview_decision_after(id, |copy, work| {
+        copy.preview_decision_after_change(id, |copy, work| {
             // The copy has no writer, so it shows where a switchover ends.
             if let Some(pool) = edits.target.as_ref().filter(|_| service.spec.is_exclusive()) {
                 copy.change_service(id, |service, _| service.set_home_pool(pool));
             }
-            copy.make_edits(work, request, &TrafficEdits { switchover: None, ..edits.clone() })
+            copy.apply_traffic_edits(
+                work,
+                request,
+                &TrafficEdits { switchover: None, ..edits.clone() },
+            )
         })?;
         let after = copy.service(id)?;
         let selection = after.selection.clone();
         match (&edits.target, request.goal) {
-            (Some(target), _) => after.check_served_from(target, request)?,
+            (Some(target), _) => after.check_served_from_pool(target, request)?,
             (None, TrafficGoal::Drain(scope)) if service.first_served_in_scope(scope).is_some() => {
-                copy.check_drained(after, scope, request)?;
+                copy.check_drain_took_effect(after, scope, request)?;
                 edits.switchover =
                     selection.active.clone().filter(|it| service.needs_switchover(it));
             }
             (None, _) => {}
         }
         if edits.switchover.is_some() {
-            self.check_with_writer(request, &edits)?;
+            self.check_switchover_on_copy(request, &edits)?;
         }
 
         let dns = &service.spec.dns;
@@ -197,7 +201,7 @@ impl State {
     }
 
     /// Makes the edits on a copy that has the writer. Errors: the switchover is refused.
-    fn check_with_writer(
+    fn check_switchover_on_copy(
         &self,
         request: &TrafficRequest<'_>,
         edits: &TrafficEdits,
@@ -209,11 +213,11 @@ impl State {
         data.runs = self.data.runs.clone();
         let entry = self.preview_log_entry();
         let mut work = ApplyContext::new(self.data.index, &entry);
-        Self::restore(data).make_edits(&mut work, request, edits)
+        Self::restore(data).apply_traffic_edits(&mut work, request, edits)
     }
 
     /// Makes the edits. Errors: a safety rule or the switchover refuses, which a copy has ruled out.
-    fn make_edits(
+    fn apply_traffic_edits(
         &mut self,
         work: &mut ApplyContext<'_>,
         request: &TrafficRequest<'_>,
@@ -244,7 +248,9 @@ impl State {
         }
         match edits.target.as_ref().filter(|_| edits.skips_delays) {
             Some(pool) if edits.is_failback => self.fail_back(work, request, pool, reason)?,
-            Some(pool) => drop(self.change_service(id, |service, _| service.admit_healthy(pool))),
+            Some(pool) => {
+                drop(self.change_service(id, |service, _| service.admit_healthy_endpoints(pool)))
+            }
             None => {}
         }
         self.note_ordered(id);
@@ -280,7 +286,7 @@ impl State {
     }
 
     /// Checks that a drain has moved its traffic to something healthy that is not drained itself.
-    fn check_drained(
+    fn check_drain_took_effect(
         &self,
         service: &ServiceState,
         scope: &Scope,
@@ -297,10 +303,10 @@ impl State {
         if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {
             return service
                 .first_served_in_scope(scope)
-                .map_or(Ok(()), |it| Err(lacks_ipv4(it, request)));
+                .map_or(Ok(()), |it| Err(missing_ipv4_rejection(it, request)));
         }
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
-            return Err(request.refused_by(pin));
+            return Err(request.override_rejection(pin));
         }
         let mut drains =
             answer.served.iter().filter_map(|it| avoidance(records, &it.pool, &it.endpoint));
@@ -308,12 +314,12 @@ impl State {
             && let Some(failover) = drains.find(|it| matches!(it.owner, IntentOwner::Failover(_)))
         {
             let why = format!("nothing else is healthy and undrained, because {failover}");
-            return Err(request.refused(
+            return Err(request.rejection(
                 why,
                 format!("move the traffic first: holdfast failover {} --to POOL", request.service),
             ));
         }
-        Err(request.refused(
+        Err(request.rejection(
             "nothing else is healthy and undrained, so it would stay in DNS",
             format!(
                 "repair or undrain another endpoint first: holdfast status {}",
@@ -342,7 +348,7 @@ impl ServiceState {
     }
 
     /// Checks that a pool has the traffic, and that no client stays where a failover has left.
-    fn check_served_from(
+    fn check_served_from_pool(
         &self,
         pool: &PoolName,
         request: &TrafficRequest<'_>,
@@ -352,9 +358,11 @@ impl ServiceState {
             let preferences = records.iter().filter(|record| record.applies(IntentEffect::Prefer));
             let preferences = preferences.filter(|record| record.selector.covers_pool(serving));
             return Err(match preferences.max_by_key(|record| record.precedence()) {
-                Some(record) => request.refused_by(record),
-                None => request
-                    .refused(format!("pool {serving} would get the traffic"), request.explain()),
+                Some(record) => request.override_rejection(record),
+                None => request.rejection(
+                    format!("pool {serving} would get the traffic"),
+                    request.explain_hint(),
+                ),
             });
         }
         let has_live_ipv4 = |(_, it): (_, &Endpoint)| {
@@ -362,8 +370,10 @@ impl ServiceState {
                 && self.endpoints.get(&it.name).is_some_and(|state| state.verdict == Verdict::Up)
         };
         if self.selection.is_all_down_in(Ipv4) && self.spec.endpoints().any(has_live_ipv4) {
-            return Err(request
-                .refused(format!("pool {pool} has no working IPv4 endpoint"), request.explain()));
+            return Err(request.rejection(
+                format!("pool {pool} has no working IPv4 endpoint"),
+                request.explain_hint(),
+            ));
         }
         let was_left = |served: &&Served| {
             let record = avoidance(records, &served.pool, &served.endpoint);
@@ -373,12 +383,12 @@ impl ServiceState {
             .served
             .iter()
             .find(was_left)
-            .map_or(Ok(()), |it| Err(lacks_ipv4(it, request)))
+            .map_or(Ok(()), |it| Err(missing_ipv4_rejection(it, request)))
     }
 }
 
 /// Beside usable endpoints, only the last resort of IPv4 serves an avoided one.
-fn lacks_ipv4(served: &Served, request: &TrafficRequest<'_>) -> Rejection {
+fn missing_ipv4_rejection(served: &Served, request: &TrafficRequest<'_>) -> Rejection {
     let why = format!("{} would stay in DNS for lack of another IPv4 endpoint", served.endpoint);
-    request.refused(why, "add an IPv4 endpoint, or bring one back".into())
+    request.rejection(why, "add an IPv4 endpoint, or bring one back".into())
 }

@@ -77,7 +77,7 @@ impl State {
         let (promoter, at) = (self.promoter_of(&service), self.data.at);
         let mut pass = Pass { state: self, work, service, writer, promoter, at, due: None };
         let result = change(&mut pass);
-        pass.conclude_command();
+        pass.finish_switchover_command();
         let Pass { writer, due, service, .. } = pass;
         drop(service);
         self.change_service(id, |service, _| {

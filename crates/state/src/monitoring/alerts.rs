@@ -124,7 +124,7 @@ impl Monitor<'_> {
             self.compare(work, AlertKey::CHANGES, holding);
         }
         if core::mem::take(&mut self.data_mut().unchecked.credentials) {
-            let holding = crate::access::expiry::conditions(&self.data);
+            let holding = crate::access::expiry::alert_conditions(&self.data);
             self.compare(work, AlertKey::CREDENTIALS, holding);
         }
         self.confirm_failures();
@@ -308,7 +308,7 @@ impl Monitor<'_> {
         let mut dropped = lightest.map_or(key, |(.., lightest)| lightest);
         let is_firing = lightest.is_none_or(|(is_firing, ..)| *is_firing);
         if pages && is_firing && !reserves {
-            dropped = self.substitute_from_outage(dropped, key, alert).unwrap_or(dropped);
+            dropped = self.outage_alert_to_evict(dropped, key, alert).unwrap_or(dropped);
         }
         let dropped = dropped.clone();
         if is_firing {
@@ -324,14 +324,14 @@ impl Monitor<'_> {
     /// Returns the alert of a large outage to drop instead of an unrelated one. It may be the new one.
     ///
     /// This does not wait for `RegionDown`, because the limit can be reached before that fires.
-    fn substitute_from_outage<'a>(
+    fn outage_alert_to_evict<'a>(
         &'a self,
         dropped: &AlertKey,
         new_key: &'a AlertKey,
         new: &Alert,
     ) -> Option<&'a AlertKey> {
         let index = &self.index.alerts;
-        let lightest = index.lightest_in_large_outage()?;
+        let lightest = index.lowest_weight_in_large_outage()?;
         let (_, severity, _, lightest_key) = lightest;
         let dropped = self.data.alerts.get(dropped).map_or(new, |stored| &**stored);
         if index.is_in_large_outage(dropped) || dropped.severity < Severity::Error.min(*severity) {

@@ -35,10 +35,12 @@ use super::journeys::{alerts_above, journey_of, of_journey};
 use super::region_outages::{of_region, region_down};
 use super::silence_expiry::of_hidden;
 use super::slos::of_objectives;
-use super::unmet_overrides::{alerting_override, failed_target, is_lost_target};
+use super::unmet_overrides::{
+    failed_preferred_pool, is_preferred_pool_lost, override_needing_operator,
+};
 use crate::access::breakglass;
 use crate::failover::observers::lacks_observers;
-use crate::failover::outages::{outage_of, outage_of_answer};
+use crate::failover::outages::{current_answer_outage, outage_of};
 use crate::failover::sweeps::SweepScope;
 use crate::store::index::{JourneyIndex, RegionIndex};
 use crate::{AgentState, EndpointState, ServiceState, Snapshot, ZoneState};
@@ -120,7 +122,7 @@ pub fn conditions(data: &Snapshot) -> Conditions {
     all.extend(crate::recovery::check_readiness::conditions(data));
     all.extend(from_outside(data));
     all.extend(super::change_alerts::of_changes(data));
-    all.extend(crate::access::expiry::conditions(data));
+    all.extend(crate::access::expiry::alert_conditions(data));
     all.extend(data.alerts.keys().filter_map(|key| of_hidden(data, &rules.silences, key)));
     all
 }
@@ -184,7 +186,10 @@ pub(crate) fn failures(
     let all = [
         (AlertFamily::ServiceDown, outage == Outage::Major),
         (AlertFamily::AllDown, chose && service.selection.basis == Basis::AllDown && !is_over),
-        (AlertFamily::FailoverBlocked, is_held && outage_of_answer(data, service) != Outage::None),
+        (
+            AlertFamily::FailoverBlocked,
+            is_held && current_answer_outage(data, service) != Outage::None,
+        ),
     ];
     all.into_iter().filter(|(_, holds)| *holds).map(|(family, _)| family)
 }
@@ -296,11 +301,11 @@ impl OfService<'_> {
     /// Only a failed target gives it a pool and a region. So a window that mutes what it drains
     /// does not hide that clients are still sent there.
     fn raise_override_alert(&mut self) {
-        let Some(record) = alerting_override(self.service) else { return };
+        let Some(record) = override_needing_operator(self.service) else { return };
         if outage_of(self.data, self.service) == Outage::Major {
             return;
         }
-        let target = failed_target(self.service, &record);
+        let target = failed_preferred_pool(self.service, &record);
         let pool = target.map_or("", |pool| pool.name.as_str());
         let region = target.and_then(|pool| pool.region.as_ref()).map_or("", RegionName::as_str);
         self.holds(AlertFamily::OverrideUnmet, "", &[("pool", pool), ("region", region)]);
@@ -373,7 +378,7 @@ impl OfService<'_> {
             let was_better = pool.priority < serving.priority;
             let family = match selection.basis {
                 Basis::Healthy | Basis::Spill if was_better => AlertFamily::FailedOver,
-                _ if continues || is_lost_target(service, pool) => AlertFamily::FailedOver,
+                _ if continues || is_preferred_pool_lost(service, pool) => AlertFamily::FailedOver,
                 _ => AlertFamily::PoolDown,
             };
             let name = pool.name.as_str();
@@ -574,7 +579,7 @@ pub(crate) fn of_group(data: &Snapshot) -> Conditions {
     let failing = data.outbox.failing.iter().filter(|(_, one)| one.confirmed);
     holding.extend(failing.map(|(receiver, _)| of_receiver(data, receiver)));
     holding.extend(data.incidents.iter().flat_map(|(id, one)| of_incident(data, *id, one)));
-    holding.extend(failing_providers(data));
+    holding.extend(failing_provider_conditions(data));
     holding.extend(breakglass::conditions(data));
     holding.extend(crate::recovery::plan_runner::conditions(data));
     holding.extend(crate::backup::report_backup::conditions(data));
@@ -606,7 +611,7 @@ fn of_incident(
 }
 
 /// Returns the conditions of the DNS providers whose requests keep failing.
-fn failing_providers(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
+fn failing_provider_conditions(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
     let family = AlertFamily::DnsProviderLags;
     let failing = data.failing_providers.iter().filter(|(_, it)| it.alerts_at() <= data.at);
     failing.map(move |(name, failure)| {

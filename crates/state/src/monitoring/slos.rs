@@ -43,7 +43,7 @@ impl Monitor<'_> {
         let mut declared: BTreeSet<ResourceName> = names.clone();
         for id in &self.unchecked.services {
             names.extend(index.of_service(id).cloned());
-            names.extend(self.index.journeys.slos_measuring(id).cloned());
+            names.extend(self.index.journeys.slos_for_service(id).cloned());
             if self.data.services.get(id).is_some_and(|service| service.revision == work.index) {
                 declared.extend(index.of_service(id).cloned());
             }
@@ -106,7 +106,7 @@ impl Monitor<'_> {
         };
         let forgets = gap.is_some_and(|gap| gap.forgets);
         let mut trails = if forgets { Trails::from_now(at) } else { stored.trails.clone() };
-        let mut steps = sights::follow(&self.data, service, slo, &mut trails);
+        let mut steps = sights::update_endpoint_histories(&self.data, service, slo, &mut trails);
         // A verdict that is dated back to before the gap tells what happened in it.
         if let Some(gap) = gap.filter(|gap| steps.iter().all(|step| gap.from < step.from)) {
             steps.insert(0, LevelStep { from: gap.from, level: None });

@@ -11,7 +11,7 @@ use crate::ServiceState;
 use crate::analysis::summary::{AnswerFacts, OverrideState, UnmetReason};
 
 /// Returns the strongest unmet override that needs an operator.
-pub(super) fn alerting_override(service: &ServiceState) -> Option<Intent> {
+pub(super) fn override_needing_operator(service: &ServiceState) -> Option<Intent> {
     if service.selection.basis == Basis::Unjudged {
         return None;
     }
@@ -43,7 +43,7 @@ fn needs_operator(service: &ServiceState, record: &Intent, reason: &UnmetReason)
         UnmetReason::Blocked => {
             !is_preference(record) || service.blocked.iter().any(|it| it.until.is_none())
         }
-        UnmetReason::TargetNotUp => failed_target(service, record).is_some(),
+        UnmetReason::TargetNotUp => failed_preferred_pool(service, record).is_some(),
         UnmetReason::Obstacle(_) => !is_preference(record),
         UnmetReason::NoAlternative => true,
     }
@@ -54,7 +54,10 @@ fn is_preference(record: &Intent) -> bool {
 }
 
 /// Returns a pool that a record prefers, and in which an endpoint has failed unexpectedly.
-pub(super) fn failed_target<'a>(service: &'a ServiceState, record: &Intent) -> Option<&'a Pool> {
+pub(super) fn failed_preferred_pool<'a>(
+    service: &'a ServiceState,
+    record: &Intent,
+) -> Option<&'a Pool> {
     let mut targets = service.spec.pools.iter().filter(|it| record.selector.covers_pool(&it.name));
     targets.find(|pool| {
         let mut states = pool.endpoints.iter().filter_map(|it| service.endpoints.get(&it.name));
@@ -63,7 +66,7 @@ pub(super) fn failed_target<'a>(service: &'a ServiceState, record: &Intent) -> O
 }
 
 /// Returns `true` if an override prefers a pool, and other pools serve only because it cannot.
-pub(super) fn is_lost_target(service: &ServiceState, pool: &Pool) -> bool {
+pub(super) fn is_preferred_pool_lost(service: &ServiceState, pool: &Pool) -> bool {
     let records = &service.guidance.intents;
     service.selection.basis != Basis::AllDown
         && records.iter().any(|record| {

@@ -59,7 +59,7 @@ impl State {
     }
 
     /// Adds a resource that a region group's copy would inherit, unless it grants permissions.
-    pub fn rehearse_inherited(&mut self, entry: &Entry, resource: &Resource) {
+    pub fn rehearse_inherited_resource(&mut self, entry: &Entry, resource: &Resource) {
         let kind = resource.spec.kind();
         let grants = matches!(kind, ResourceKind::Role | ResourceKind::Binding);
         if self.data.inheritance.is_some() && Descent::of(kind) != Descent::Own && !grants {

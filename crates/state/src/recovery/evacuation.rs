@@ -69,7 +69,7 @@ impl Evacuation {
         self.pending.contains(service) == self.is_returning
     }
 
-    pub(crate) fn set_covered(&mut self, service: &ServiceId, is_covered: bool) {
+    pub(crate) fn set_service_covered(&mut self, service: &ServiceId, is_covered: bool) {
         if is_covered == self.is_returning {
             self.pending.insert(service.clone());
         } else {
@@ -129,7 +129,7 @@ impl ServiceState {
     }
 
     /// Returns when to decide again because an evacuation waits for something that may pass.
-    pub(crate) fn evacuation_retry(&self, now: Timestamp) -> Option<Timestamp> {
+    pub(crate) fn evacuation_retry_time(&self, now: Timestamp) -> Option<Timestamp> {
         let records = self.guidance.intents.iter();
         let delays =
             records.filter_map(|record| match (&record.owner, record.obstacle.as_ref()?) {
@@ -284,7 +284,7 @@ impl State {
     ///
     /// The pools of an evacuated region are often shut down, which makes another pool home. The
     /// return restores the former one, without the delays of a failback.
-    pub(crate) fn follow_evacuations(
+    pub(crate) fn record_evacuation_changes(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -334,7 +334,7 @@ impl State {
     }
 
     /// Exempts a service from the evacuations that drain it. Returns the event, if there are any.
-    pub(crate) fn leave_evacuations(
+    pub(crate) fn exempt_from_evacuations(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -345,7 +345,7 @@ impl State {
             self.data.evacuations.keys().filter(|it| service.evacuation_record(it).is_some());
         let regions: Vec<RegionName> = regions.cloned().collect();
         for region in &regions {
-            self.change_evacuation(region, |evacuation| evacuation.set_covered(id, false));
+            self.change_evacuation(region, |evacuation| evacuation.set_service_covered(id, false));
         }
         work.touch(id, Touch::Ordered);
         Some(Event::Guided(GuidanceChange::Unplaced {
@@ -356,10 +356,10 @@ impl State {
     }
 
     /// Forgets a deleted service, so that a new one of its name is treated like any other.
-    pub(crate) fn forget_in_evacuations(&mut self, id: &ServiceId) {
+    pub(crate) fn remove_from_evacuations(&mut self, id: &ServiceId) {
         let listing = self.data.evacuations.iter().filter(|(_, it)| it.pending.contains(id));
         for region in listing.map(|(region, _)| region.clone()).collect::<Vec<_>>() {
-            self.change_evacuation(&region, |it| it.set_covered(id, !it.is_returning));
+            self.change_evacuation(&region, |it| it.set_service_covered(id, !it.is_returning));
         }
     }
 }

@@ -19,7 +19,7 @@ use crate::{ServiceState, State};
 
 impl ServiceState {
     /// Returns `true` if a placement evacuates everything that the service has in a region.
-    fn is_placed_out_of(&self, region: &RegionName) -> bool {
+    fn is_evacuated_by_placement(&self, region: &RegionName) -> bool {
         let mut there = self.spec.endpoints().filter(|(it, _)| it.region.as_ref() == Some(region));
         there.all(|(pool, _)| self.guidance.evacuates(&pool.name))
     }
@@ -37,7 +37,7 @@ impl State {
                 service.spec.pools.iter().filter(|it| service.guidance.evacuates(&it.name));
             for region in drained.filter_map(|pool| pool.region.as_ref()) {
                 if !self.data.evacuations.contains_key(region)
-                    && service.is_placed_out_of(region)
+                    && service.is_evacuated_by_placement(region)
                     && !self.runs_for_region(region).any(PlanRun::is_open)
                 {
                     evacuated.entry(region.clone()).or_default().insert(id.clone());
@@ -45,9 +45,9 @@ impl State {
             }
         }
         for (region, services) in evacuated {
-            let evacuation = self.evacuation_for(&region, &services);
+            let evacuation = self.evacuation_from_placements(&region, &services);
             for id in &services {
-                self.move_drains_to(&evacuation, &region, id);
+                self.move_drains_to_evacuation(&evacuation, &region, id);
             }
             self.data.unindexed().evacuations.insert(region, Arc::new(evacuation));
         }
@@ -58,7 +58,11 @@ impl State {
         runs.filter(move |run| run.spec.region.as_ref() == Some(region))
     }
 
-    fn evacuation_for(&self, region: &RegionName, covered: &BTreeSet<ServiceId>) -> Evacuation {
+    fn evacuation_from_placements(
+        &self,
+        region: &RegionName,
+        covered: &BTreeSet<ServiceId>,
+    ) -> Evacuation {
         let runs = self.runs_for_region(region).filter(|run| run.spec.direction == Direction::Away);
         let run = runs.filter(|run| run.plan.as_str() == EVACUATE).last();
         let others = self.index.regions.services(region).filter(|id| !covered.contains(id));
@@ -75,7 +79,12 @@ impl State {
         }
     }
 
-    fn move_drains_to(&mut self, evacuation: &Evacuation, region: &RegionName, id: &ServiceId) {
+    fn move_drains_to_evacuation(
+        &mut self,
+        evacuation: &Evacuation,
+        region: &RegionName,
+        id: &ServiceId,
+    ) {
         let run = self.data.runs.get(&evacuation.run);
         let former = run.and_then(|run| run.targets.get(id)?.before.as_ref()?.placed.clone());
         self.change_service(id, |service, data| {

@@ -157,7 +157,7 @@ impl State {
         let next = match run.heading {
             None => {
                 let next = next_steps(run, self.data.at);
-                if let Some(steps) = left_behind::catch_up(run, &next, self.data.at) {
+                if let Some(steps) = left_behind::due_catch_up_tasks(run, &next, self.data.at) {
                     return self.begin_catch_up(work, run, steps);
                 }
                 next
@@ -260,7 +260,7 @@ impl State {
         let is_whole = step.once || step.r#type.is_for_all() || run.targets.is_empty();
         let skips = step.ungraceful == Ungraceful::Skip && !record.undo;
         let mut spared = BTreeSet::from_iter(take(&mut record.spared));
-        let left = left_behind::services(run);
+        let left = left_behind::deferred_services(run);
         let candidates: Vec<StepTask> = match only {
             Some(tasks) => tasks.to_vec(),
             None => run.takers(record.wave, step).map(|(id, _)| new_task(id)).collect(),
@@ -311,7 +311,7 @@ impl State {
             let turn = TaskContext { run: &mut *run, place, wave, undo, step, task, result };
             !self.work_task(work, turn)
         });
-        if step.r#type == StepType::LowerTtl && self.is_urgent(run) {
+        if step.r#type == StepType::LowerTtl && self.would_ttl_wait_prolong_outage(run) {
             tasks.clear();
         }
         let is_late = deadline <= self.data.at
@@ -329,8 +329,8 @@ impl State {
             self.end_step(work, run, place, StepState::Done, String::new());
         } else if has_failed {
             self.fail_step(work, run, place, problem, false);
-        } else if self.providers_delay_others(run, place) {
-            self.leave_behind(work, run, place, problem);
+        } else if self.providers_delay_other_services(run, place) {
+            self.defer_unfinished_services(work, run, place, problem);
         } else if is_late {
             let late = format!("not done after {}", Period(step.timeout()));
             let problem = if problem.is_empty() { late } else { format!("{late}: {problem}") };
@@ -374,7 +374,7 @@ impl State {
             }
             _ if is_tried || run.heading.is_some() => OnFailure::Continue,
             // A slow switchover keeps no other service in an evacuated region.
-            _ if self.region_changed_by(run).is_some() => OnFailure::Continue,
+            _ if self.region_changed_by_run(run).is_some() => OnFailure::Continue,
             // A watch that nobody answers is no reason to move clients.
             OnFailure::Rollback if is_late && step.watches() => OnFailure::Ask,
             // Whoever overrides the rule can go on then.

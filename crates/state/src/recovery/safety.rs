@@ -52,9 +52,9 @@ impl RuleBook {
     }
 
     /// Reads the rules whose switch is off.
-    pub(crate) fn switched_off(resources: &Resources) -> Self {
+    pub(crate) fn from_switched_off_rules(resources: &Resources) -> Self {
         let mut book = Self::of(resources);
-        book.0.retain(|_, (_, rule)| rule.switch.iter().any(|name| is_off(resources, name)));
+        book.0.retain(|_, (_, rule)| rule.switch.iter().any(|name| is_switch_off(resources, name)));
         book
     }
 
@@ -91,13 +91,16 @@ impl RuleBook {
         let safeguard = |(name, (_, rule)): (&ResourceName, &(Matchers, SafetyRule))| Safeguard {
             name: name.clone(),
             rule: rule.clone(),
-            is_switched_off: rule.switch.as_ref().is_some_and(|name| is_off(resources, name)),
+            is_switched_off: rule
+                .switch
+                .as_ref()
+                .is_some_and(|name| is_switch_off(resources, name)),
         };
         covering.map(safeguard).collect()
     }
 }
 
-fn is_off(resources: &Resources, switch: &ResourceName) -> bool {
+fn is_switch_off(resources: &Resources, switch: &ResourceName) -> bool {
     let key = ResourceKey { kind: ResourceKind::Switch, name: switch.clone() };
     let stored = resources.get(&key).map(|state| &state.spec);
     !matches!(stored, Some(ResourceSpec::Switch(switch)) if switch.enabled)

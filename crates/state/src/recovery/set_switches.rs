@@ -17,7 +17,7 @@ use crate::validate::not_found;
 const MAX_SWITCHES: usize = 32;
 
 /// Returns the switches in their new positions. Errors: there are none or too many, or one repeats.
-fn switches(
+fn build_switch_resources(
     on: &[ResourceName],
     off: &[ResourceName],
     reason: &str,
@@ -39,7 +39,7 @@ fn switches(
 
 impl State {
     /// Authorizes each switch as if it were set alone, and returns the binding to record.
-    pub(crate) fn may_set_switches(
+    pub(crate) fn authorize_set_switches(
         &self,
         actor: &Actor,
         on: &[ResourceName],
@@ -47,7 +47,7 @@ impl State {
         reason: &str,
     ) -> Result<Option<ResourceName>, Rejection> {
         let mut recorded = None;
-        for resource in switches(on, off, reason)? {
+        for resource in build_switch_resources(on, off, reason)? {
             let alone = Command::ApplyResource { resource, if_revision: None };
             debug_assert!(!alone.can_need_approval(), "a batch would bypass the approval");
             let binding = self.may(actor, &alone)?;
@@ -65,7 +65,7 @@ impl State {
         reason: &str,
     ) -> Result<Reply, Rejection> {
         let mut checked = Vec::new();
-        for resource in switches(on, off, reason)? {
+        for resource in build_switch_resources(on, off, reason)? {
             if !self.data.resources.contains_key(&resource.key()) {
                 return Err(not_found("switch", &resource.name));
             }

@@ -39,7 +39,7 @@ pub fn voters_report(global: &View, region: &View) -> Option<Command> {
 }
 
 /// Returns `true` if a zone declares nothing that would be lost when it merges into its parent.
-pub fn can_merge(zone: &Zone) -> bool {
+pub fn can_merge_into_parent(zone: &Zone) -> bool {
     *zone == Zone::new(zone.name.clone(), zone.soa.clone(), zone.name_servers.clone(), zone.ttl)
 }
 

@@ -216,7 +216,7 @@ impl State {
         self.remove_resource(key);
         self.touch_ruled(work, key);
         self.drill_changed(key);
-        self.provider_changed(key);
+        self.handle_provider_change(key);
         match key.kind {
             ResourceKind::Binding => {
                 Arc::make_mut(self.data.unindexed().bindings_used).remove(&key.name);
@@ -274,7 +274,7 @@ impl State {
         self.begin_window(work, &key);
         self.touch_ruled(work, &key);
         self.drill_changed(&key);
-        self.provider_changed(&key);
+        self.handle_provider_change(&key);
         if key.kind == ResourceKind::Binding && self.data.logic_version < BINDING_FIRST_USE {
             let at = self.data.at;
             Arc::make_mut(self.data.unindexed().bindings_used).insert(key.name.clone(), at);

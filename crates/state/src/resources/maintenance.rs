@@ -79,7 +79,7 @@ impl State {
     }
 
     /// Returns the endpoints of a service that a present window drains or mutes.
-    pub(crate) fn in_maintenance(&self, service: &Service) -> BTreeSet<EndpointName> {
+    pub(crate) fn endpoints_in_maintenance(&self, service: &Service) -> BTreeSet<EndpointName> {
         let windows = self.index.windows.downtimes.iter().filter(|(name, _)| self.is_on(name));
         let windows: Vec<_> = windows.map(|(_, covers)| covers).collect();
         if windows.is_empty() {

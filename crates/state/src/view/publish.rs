@@ -14,7 +14,7 @@ use core::ops::Bound;
 use core::time::Duration;
 
 use self::common::{Common, intern};
-use self::service_names::{answers_as, keeps_endpoint_answers, names_of_service};
+use self::service_names::{answers_as, can_reuse_endpoint_answers, names_of_service};
 pub use self::supposed::dead_aliases;
 use holdfast_failover::answers::{Answers, NameAnswers, ZoneAnswers};
 use holdfast_failover::decision::Step;
@@ -35,7 +35,7 @@ use crate::failover::tally_cache::TallyCache;
 use crate::failover::verdicts::is_heartbeat;
 use crate::failover::vote_signatures::signature_of;
 use crate::store::index::zone_records::ZoneRecords;
-use crate::store::index::{self, Index, have_same_names, name_delta};
+use crate::store::index::{self, Index, endpoint_name_delta, have_same_names};
 use crate::view::{CopyStatus, Dynamic, View};
 use crate::{ServiceState, Snapshot, ZoneState};
 
@@ -365,11 +365,11 @@ impl Published {
         let same_rules = self.view.answers.logic_version == data.logic_version;
         match before.zip(state) {
             Some((before, state))
-                if !same_rules || !keeps_endpoint_answers(data, before, state) =>
+                if !same_rules || !can_reuse_endpoint_answers(data, before, state) =>
             {
                 EndpointDelta::all(&before.spec, &state.spec)
             }
-            _ => name_delta(before.map(|it| &*it.spec), state.map(|it| &*it.spec)),
+            _ => endpoint_name_delta(before.map(|it| &*it.spec), state.map(|it| &*it.spec)),
         }
     }
 

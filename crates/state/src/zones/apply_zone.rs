@@ -131,7 +131,7 @@ impl State {
                 self.check_zone_names(zone)?;
             }
         }
-        self.check_member_servers(zone)?;
+        self.check_member_name_servers(zone)?;
         self.check_secondaries(zone)?;
         if zone.primaries.is_some() {
             self.check_apex(&zone.name)?;

@@ -12,7 +12,7 @@ use holdfast_types::spec::{Address, Record, RecordData, Service, SpecError, Zone
 
 use crate::log::command::Rejection;
 use crate::store::index::zone_records::names_of;
-use crate::store::index::{Owner, have_same_names, name_delta, names_of_service};
+use crate::store::index::{Owner, endpoint_name_delta, have_same_names, names_of_service};
 use crate::view::Dynamic;
 use crate::view::publish::zone_of;
 use crate::{State, ZoneState};
@@ -67,7 +67,7 @@ impl State {
         }
         let owner = Owner::Service(service.id.clone());
         let checked = stored.filter(|_| self.data.logic_version >= ENDPOINT_DELTAS);
-        let delta = name_delta(checked.map(|stored| &*stored.spec), Some(service));
+        let delta = endpoint_name_delta(checked.map(|stored| &*stored.spec), Some(service));
         let names = names_of_service(service, &delta.added);
         names.iter().try_for_each(|name| self.check_name(name, &zone, &owner))
     }

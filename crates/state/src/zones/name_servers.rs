@@ -60,7 +60,7 @@ impl State {
             return;
         }
         let Some(state) = self.data.zones.get(apex) else { return };
-        let servers = self.member_servers(&state.zone);
+        let servers = self.member_name_servers(&state.zone);
         let delegations = self.delegations(&state.zone);
         if servers == state.member_servers && delegations == state.delegations {
             return;
@@ -86,8 +86,8 @@ impl State {
     }
 
     /// Checks that a zone without name servers of its own gets at least one.
-    pub(super) fn check_member_servers(&self, zone: &Zone) -> Result<(), Rejection> {
-        if !zone.follows_members() || !self.member_servers(zone).is_empty() {
+    pub(super) fn check_member_name_servers(&self, zone: &Zone) -> Result<(), Rejection> {
+        if !zone.uses_members_as_name_servers() || !self.member_name_servers(zone).is_empty() {
             return Ok(());
         }
         let problem = format!(
@@ -99,28 +99,31 @@ impl State {
     }
 
     /// Returns the derived name server that a new record would hide or give other addresses.
-    pub(super) fn displaced_server(
+    pub(super) fn conflicting_name_server(
         &self,
         apex: &DnsName,
         name: &DnsName,
         kind: Kind,
     ) -> Option<&DnsName> {
         let servers = &self.data.zones.get(apex)?.member_servers;
-        servers.iter().map(|server| &server.name).find(|server| displaces(name, kind, server))
+        servers
+            .iter()
+            .map(|server| &server.name)
+            .find(|server| conflicts_with_name_server(name, kind, server))
     }
 
-    fn member_servers(&self, zone: &Zone) -> Vec<NameServer> {
-        if !zone.follows_members() {
+    fn member_name_servers(&self, zone: &Zone) -> Vec<NameServer> {
+        if !zone.uses_members_as_name_servers() {
             return Vec::new();
         }
         let stored = self.data.zones.get(&zone.name);
         let is_free = |name: &DnsName| {
             !self.index.names.contains_key(name)
                 && !self.data.ownership.is_region_apex(name)
-                && has_room(zone, stored.map(|state| &state.dynamic), name)
+                && is_server_name_free(zone, stored.map(|state| &state.dynamic), name)
         };
         let agents = self.data.agents.values().map(|one| (&one.agent, &one.dns_addresses));
-        let mut servers = choose(&zone.name, agents, is_free);
+        let mut servers = choose_name_servers(&zone.name, agents, is_free);
         if servers.is_empty() {
             let previous = stored.into_iter().flat_map(|state| &state.member_servers);
             servers.extend(previous.filter(|server| is_free(&server.name)).cloned());
@@ -131,24 +134,24 @@ impl State {
 
 impl View {
     /// Predicts the name servers that a declaration without primaries would be served with.
-    pub fn name_servers_for(&self, zone: &Zone) -> Vec<NameServer> {
-        if !zone.follows_members() {
+    pub fn predict_name_servers(&self, zone: &Zone) -> Vec<NameServer> {
+        if !zone.uses_members_as_name_servers() {
             return zone.name_servers.clone();
         }
         let is_free = |name: &DnsName| {
             self.answers.names.get(name).is_none_or(|here| here.service.is_none())
                 && !self.ownership.is_region_apex(name)
-                && has_room(zone, self.dynamic.get(&zone.name), name)
+                && is_server_name_free(zone, self.dynamic.get(&zone.name), name)
         };
         let agents = self.agents.values();
         let agents = agents.filter_map(|agent| Some((agent, self.dns_addresses.get(&agent.id)?)));
-        choose(&zone.name, agents, is_free)
+        choose_name_servers(&zone.name, agents, is_free)
     }
 
     /// Returns a zone with the declared or derived name servers that its parent should list.
-    pub fn delegated_as(&self, apex: &DnsName) -> Option<Arc<Zone>> {
+    pub fn zone_for_delegation(&self, apex: &DnsName) -> Option<Arc<Zone>> {
         let (declared, _) = self.zones.get(apex)?;
-        match declared.follows_members() {
+        match declared.uses_members_as_name_servers() {
             true => self.served_zone(apex).cloned().map(Arc::new),
             false => Some(declared.clone()),
         }
@@ -161,7 +164,7 @@ impl View {
 }
 
 /// Names the agents below an apex. Regions take turns, so that the limit leaves none out.
-pub(super) fn choose<'a>(
+pub(super) fn choose_name_servers<'a>(
     apex: &DnsName,
     agents: impl Iterator<Item = (&'a Agent, &'a Vec<IpAddr>)>,
     is_free: impl Fn(&DnsName) -> bool,
@@ -178,13 +181,13 @@ pub(super) fn choose<'a>(
 }
 
 /// Returns `true` if no record of a zone conflicts with a name server of this name.
-fn has_room(zone: &Zone, dynamic: Option<&Dynamic>, server: &DnsName) -> bool {
+fn is_server_name_free(zone: &Zone, dynamic: Option<&Dynamic>, server: &DnsName) -> bool {
     let updated = [server, &zone.name].into_iter().filter_map(|name| dynamic?.get(name));
     let mut records = zone.records.iter().chain(updated.flatten());
-    !records.any(|record| displaces(&record.name, record.data.kind(), server))
+    !records.any(|record| conflicts_with_name_server(&record.name, record.data.kind(), server))
 }
 
-fn displaces(name: &DnsName, kind: Kind, server: &DnsName) -> bool {
+fn conflicts_with_name_server(name: &DnsName, kind: Kind, server: &DnsName) -> bool {
     match kind {
         Kind::A | Kind::AAAA | Kind::CNAME | Kind::ALIAS | Kind::NS => name == server,
         Kind::DNAME => server.is_within(name),

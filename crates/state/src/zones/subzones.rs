@@ -13,9 +13,9 @@ use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Kind, Record, RecordData, Zone};
 
-use super::name_servers::choose;
+use super::name_servers::choose_name_servers;
 use crate::log::command::Rejection;
-use crate::regions::zone_migration::can_merge;
+use crate::regions::zone_migration::can_merge_into_parent;
 use crate::view::publish::zone_of;
 use crate::{State, ZoneState};
 
@@ -49,7 +49,8 @@ impl State {
             let Some(group) = group else { continue };
             let agents = self.data.agents.values().filter(|one| one.agent.region == group.region);
             let agents = agents.map(|one| (&one.agent, &one.dns_addresses));
-            let servers = choose(apex, agents, |name| !self.index.names.contains_key(name));
+            let servers =
+                choose_name_servers(apex, agents, |name| !self.index.names.contains_key(name));
             // Without a delegation, the parent would deny the names of a lost region.
             if servers.is_empty()
                 && let Some(stored) = self.data.zones.get(&zone.name)
@@ -70,7 +71,7 @@ impl State {
     /// Checks that a subzone hides no record of a declaration, and that none hides a subzone.
     pub(super) fn check_subzone_conflicts(&self, zone: &Zone) -> Result<(), Rejection> {
         // Validation allows only DS and glue records at a declared delegation.
-        for apex in self.subzones(zone).filter(|apex| !declares_cut(zone, apex)) {
+        for apex in self.subzones(zone).filter(|apex| !declares_zone_cut(zone, apex)) {
             let conflicts = |record: &&Record| {
                 let cuts = matches!(record.data.kind(), Kind::NS | Kind::DNAME);
                 record.name.is_within(apex) || cuts && apex.is_within(&record.name)
@@ -112,9 +113,13 @@ impl State {
     }
 
     /// Checks that a returning subzone has nothing but services, which its parent can take.
-    pub(crate) fn check_merges(&self, parent: &Zone, subzone: &ZoneState) -> Result<(), String> {
+    pub(crate) fn check_subzone_can_merge(
+        &self,
+        parent: &Zone,
+        subzone: &ZoneState,
+    ) -> Result<(), String> {
         let zone = &*subzone.zone;
-        if !can_merge(zone) || !subzone.dynamic.is_empty() {
+        if !can_merge_into_parent(zone) || !subzone.dynamic.is_empty() {
             return Err(format!(
                 "only its services can merge into zone {}; first remove its records and its dnssec, \
                  transfer, updates, primaries and client_subnet settings",
@@ -125,7 +130,7 @@ impl State {
     }
 }
 
-fn declares_cut(zone: &Zone, name: &DnsName) -> bool {
+fn declares_zone_cut(zone: &Zone, name: &DnsName) -> bool {
     zone.records.iter().any(|record| record.data.kind() == Kind::NS && record.name == *name)
 }
 

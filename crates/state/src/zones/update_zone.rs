@@ -178,7 +178,7 @@ impl State {
         match &change.action {
             Action::Add { ttl, data } => {
                 check_free(zone, key, name, here, data.kind())?;
-                if let Some(server) = self.displaced_server(&zone.name, name, data.kind()) {
+                if let Some(server) = self.conflicting_name_server(&zone.name, name, data.kind()) {
                     let problem = format!("{server} is a name server of zone {}", zone.name);
                     return refuse(UpdateCode::Refused, problem);
                 }

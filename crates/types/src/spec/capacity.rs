@@ -34,7 +34,7 @@ impl WithoutHeadroom {
     }
 
     /// Returns `true` if headroom reports count outside plans.
-    pub fn uses_reports(self) -> bool {
+    pub fn uses_headroom_reports(self) -> bool {
         matches!(self, Self::ApproveReported | Self::SpillReported)
     }
 }
@@ -59,7 +59,7 @@ impl Service {
             _ if self.policy != Policy::Failover => {
                 "only the policy failover moves traffic between pools; use `proceed`"
             }
-            rule if !rule.uses_reports()
+            rule if !rule.uses_headroom_reports()
                 && self.pools.iter().all(|pool| pool.capacity.is_none()) =>
             {
                 "no pool has a capacity, so none can lack headroom; set pools[].capacity"

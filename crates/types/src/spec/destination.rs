@@ -89,7 +89,7 @@ impl Check {
         }
     }
 
-    fn urls(&self) -> Vec<Destination<'_>> {
+    fn url_destinations(&self) -> Vec<Destination<'_>> {
         let mut urls: Vec<&String> = match &self.kind {
             CheckKind::Promql(check) => check.servers.iter().collect(),
             CheckKind::Domain(check) => check.rdap.iter().collect(),
@@ -106,7 +106,7 @@ impl Check {
 impl Service {
     /// Returns where a check of this service sends its secrets, now or after a registration.
     pub fn destinations<'a>(&'a self, check: &'a Check) -> BTreeSet<Destination<'a>> {
-        let mut destinations = BTreeSet::from_iter(check.urls());
+        let mut destinations = BTreeSet::from_iter(check.url_destinations());
         destinations.extend(self.endpoints().flat_map(|(_, endpoint)| check.servers(endpoint)));
         if let Some(address) = &check.address {
             destinations.insert(Destination::Host(address));

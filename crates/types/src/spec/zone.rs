@@ -141,13 +141,13 @@ impl Zone {
     }
 
     /// Returns `true` if the name servers are the agents of the zone's group.
-    pub fn follows_members(&self) -> bool {
+    pub fn uses_members_as_name_servers(&self) -> bool {
         self.name_servers.is_empty() && self.primaries.is_none()
     }
 
     /// Checks that the zone has name servers or primaries of its own, as a zone file must.
     pub fn require_name_servers(&self) -> Result<(), SpecError> {
-        if self.follows_members() {
+        if self.uses_members_as_name_servers() {
             return Err(spec_error("name_servers", "a zone needs at least one"));
         }
         Ok(())

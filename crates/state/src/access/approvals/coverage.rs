@@ -91,10 +91,10 @@ fn draining(spec: &ResourceSpec) -> Option<&Maintenance> {
 impl State {
     /// Returns the first policy that requires a second person for a client's command.
     pub(crate) fn coverage(&self, actor: &Actor, command: &Command) -> Option<Covered> {
-        self.coverage_among(actor, command, |_| true)
+        self.coverage_with_policy_filter(actor, command, |_| true)
     }
 
-    fn policies(
+    fn matching_approval_policies(
         &self,
         filter: PolicyFilter,
     ) -> impl Iterator<Item = (&ResourceName, &ApprovalPolicy)> {
@@ -102,7 +102,7 @@ impl State {
     }
 
     /// Like [`Self::coverage`], among some of the policies.
-    pub(super) fn coverage_among(
+    pub(super) fn coverage_with_policy_filter(
         &self,
         actor: &Actor,
         command: &Command,
@@ -111,7 +111,7 @@ impl State {
         if actor.kind == ActorKind::System || !command.can_need_approval() {
             return None;
         }
-        let first = self.policies(filter).next()?;
+        let first = self.matching_approval_policies(filter).next()?;
         let (key, new) = match command.change() {
             Command::ApplyService { service, .. } => return self.covering_apply(service, filter),
             Command::DeleteService { .. } => return self.covering(command, Verb::Declare, filter),
@@ -147,7 +147,7 @@ impl State {
         }
         let before = stored.map(|stored| labels_of_service(&stored, None));
         let after = labels_of_service(service, None);
-        let policy = self.policies(filter).find(|(_, policy)| {
+        let policy = self.matching_approval_policies(filter).find(|(_, policy)| {
             let was_covered = before.as_ref().is_some_and(|labels| policy.covers(labels));
             let risk = match (was_covered, policy.covers(&after)) {
                 (false, false) => return false,
@@ -185,7 +185,7 @@ impl State {
         }
         let labels = labels_of_service(&state.spec, None);
         let policy = self
-            .policies(filter)
+            .matching_approval_policies(filter)
             .find(|(_, policy)| policy.risk <= Risk::Medium && policy.covers(&labels))?;
         Some(Covered::new(policy, Ask::new(Verb::Report, "service", id)))
     }
@@ -194,7 +194,9 @@ impl State {
     fn covering(&self, command: &Command, verb: Verb, filter: PolicyFilter) -> Option<Covered> {
         self.affected_services(command).into_iter().find_map(|service| {
             let labels = labels_of_service(service, None);
-            let policy = self.policies(filter).find(|(_, policy)| policy.covers(&labels))?;
+            let policy = self
+                .matching_approval_policies(filter)
+                .find(|(_, policy)| policy.covers(&labels))?;
             Some(Covered::new(policy, Ask::new(verb, "service", &service.id)))
         })
     }

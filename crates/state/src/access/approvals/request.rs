@@ -61,7 +61,7 @@ impl State {
             let problem = format!("give the reviewer a reason of 1 to {LONGEST_REASON} bytes");
             return Err(Rejection::InvalidSpec(spec_error("emergency", problem)));
         }
-        self.check_emergency(&entry.actor, &entry.command)?;
+        self.check_emergency_allowed(&entry.actor, &entry.command)?;
         let reply = self.execute_authorized(work)?;
         // An approval would make the change a second time. Summaries leave out the reason.
         self.outdate_pending(work, MADE_AS_EMERGENCY, |_, other, held| {
@@ -82,11 +82,12 @@ impl State {
     }
 
     /// Errors: one of the policies that cover the command reserves emergencies for people.
-    fn check_emergency(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
+    fn check_emergency_allowed(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {
         if actor.is_human_user() {
             return Ok(());
         }
-        let strict = self.coverage_among(actor, command, |policy| policy.emergency_needs_person);
+        let strict = self
+            .coverage_with_policy_filter(actor, command, |policy| policy.emergency_needs_person);
         let Some(Covered { policy, .. }) = strict else { return Ok(()) };
         Err(Rejection::Denied {
             problem: format!("policy {policy} allows no emergency change by a workload or a token"),

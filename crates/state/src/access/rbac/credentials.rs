@@ -40,7 +40,7 @@ impl Rights {
     ///
     /// A binding delegates them only by naming `cluster/tokens/WORKLOAD` exactly. Otherwise every
     /// unrestricted deployer could act as any workload.
-    pub(crate) fn to_manage_tokens(&self, actor: &Actor, workload: &str) -> Ask {
+    pub(crate) fn token_management_permission(&self, actor: &Actor, workload: &str) -> Ask {
         let delegated = Ask::new(Verb::Declare, "cluster/tokens", workload);
         let is_delegated = self.logic_version >= DELEGATED_TOKENS
             && actor.is_human_user()
@@ -54,7 +54,8 @@ impl Rights {
     pub fn is_token_owner(&self, actor: &Actor, token: &ApiToken) -> bool {
         token.is_owned_by(actor)
             || token.holder.kind == ActorKind::Workload
-                && self.to_manage_tokens(actor, &token.holder.name) != ApiToken::to_manage()
+                && self.token_management_permission(actor, &token.holder.name)
+                    != ApiToken::to_manage()
     }
 }
 

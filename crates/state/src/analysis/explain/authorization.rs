@@ -55,7 +55,7 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         .map(|it| ("unwritable", format!("writes stopped {}: {}", ago(now, it.since), it.cause)));
     let open = writer.switchover.iter().map(|it| match status.spec.endpoint(&it.to) {
         Some((pool, _)) if !writer.refusal.is_empty() && it.to != *writer.selected() => {
-            let next_step = next_step(status, writer, &it.to, &pool.name);
+            let next_step = switchover_advice(status, writer, &it.to, &pool.name);
             ("blocked", format!("no switchover, because {}; {next_step}", writer.refusal))
         }
         _ => ("switchover", format!("a switchover to {} is in progress", it.to)),
@@ -80,7 +80,7 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
 /// Says how to unblock a switchover without losing data.
 ///
 /// `--force` follows only if the writer has to be replaced, and the target could be promoted.
-fn next_step(
+fn switchover_advice(
     status: &ServiceStatus,
     writer: &Writer,
     to: &EndpointName,

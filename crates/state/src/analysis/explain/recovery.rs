@@ -20,7 +20,7 @@ use crate::view::View;
 /// Predicts how long clients would be without the service if its served endpoints died at `now`.
 pub fn predicted_recovery(status: &ServiceStatus, group: GroupTimes, now: Timestamp) -> Reason {
     let recovery = predict(&status.spec, status.longest_ttl(now), group);
-    describe(&recovery, group, recovery.remedy())
+    describe_recovery(&recovery, group, recovery.remedy())
 }
 
 /// Predicts the same for a site outage, and names the limits that would delay it.
@@ -47,7 +47,7 @@ pub fn predicted_outage_recovery(
     } else {
         "the settings that `holdfast doctor` recommends"
     };
-    let mut reason = describe(&recovery, group, remedy);
+    let mut reason = describe_recovery(&recovery, group, remedy);
     if !budget_wait.is_zero() {
         let wait = spelled(budget_wait);
         reason.text += &format!(
@@ -85,7 +85,7 @@ fn site_loss_impact(view: &View, status: &ServiceStatus, lost: &str) -> SiteLoss
     }
 }
 
-fn describe(recovery: &Recovery, group: GroupTimes, remedy: &str) -> Reason {
+fn describe_recovery(recovery: &Recovery, group: GroupTimes, remedy: &str) -> Reason {
     let (total, longest) = (recovery.total(), recovery.dominant());
     let part = |(part, term): (Part, &Term)| {
         let text = format!("{}: {}{}", part.label(), in_words(term), why(part, recovery));

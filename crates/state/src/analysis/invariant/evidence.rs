@@ -165,7 +165,8 @@ impl Evidence {
             .served
             .iter()
             .any(|one| self.ejected.contains(&(service.clone(), one.endpoint.clone())));
-        let is_fit = to.served.iter().any(|one| is_fit_writer(view, service, &one.endpoint));
+        let is_fit =
+            to.served.iter().any(|one| may_be_writer_while_down(view, service, &one.endpoint));
         match cause {
             Cause::Failed if !any(from, Verdict::Down) && !leaves_ejected && !completes_ipv6 => {
                 return fail(format!("although no served endpoint is down: {:?}", from.served));
@@ -196,7 +197,7 @@ impl Evidence {
 }
 
 /// Returns `true` if an endpoint of an exclusive service may be its writer although it is down.
-fn is_fit_writer(view: &View, service: &ServiceId, name: &EndpointName) -> bool {
+fn may_be_writer_while_down(view: &View, service: &ServiceId, name: &EndpointName) -> bool {
     let Some(status) = view.services.get(service) else { return false };
     let Some(writer) = &status.writer else { return false };
     let endpoint = status.endpoints.iter().filter(|one| one.endpoint == *name);

@@ -155,7 +155,7 @@ impl Group {
         let mut data = self.state.snapshot().clone();
         let Some(service) = data.services.get_mut(&self.service.id) else { return };
         let service = Arc::make_mut(service);
-        let evacuations = evacuations_after(change, &service.spec)
+        let evacuations = evacuations_after_change(change, &service.spec)
             .filter(|_| data.logic_version >= OVERRIDE_RECORDS);
         let is_migrated = service.guidance.placement.iter().any(|it| it.plan.as_str() == EVACUATE);
         if evacuations.is_none() || is_migrated && matches!(change, GuidanceChange::Unplaced { .. })
@@ -289,7 +289,7 @@ impl Group {
 }
 
 /// Returns the evacuations of a service after an audited change of them; `None` for other changes.
-fn evacuations_after(change: &GuidanceChange, spec: &Service) -> Option<Evacuations> {
+fn evacuations_after_change(change: &GuidanceChange, spec: &Service) -> Option<Evacuations> {
     let layout = match change {
         GuidanceChange::Placed { plan, layout, .. } if plan.as_str() == EVACUATE => layout,
         GuidanceChange::Unplaced { plan, .. } if plan.as_str() == EVACUATE => {

@@ -12,8 +12,8 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::time::spelled;
 
-use super::overrides::health_of;
-use crate::failover::outages::outage_among;
+use super::overrides::endpoint_status;
+use crate::failover::outages::outage_from_failure_count;
 use crate::view::View;
 
 /// A service at one DNS provider.
@@ -33,7 +33,7 @@ impl<'a> DeliverySummary<'a> {
     /// Returns a summary for each provider of a service.
     pub fn all(view: &View, status: &'a ServiceStatus) -> Vec<Self> {
         let is_down = |served: &&Served| {
-            health_of(status, &served.endpoint).is_some_and(|it| {
+            endpoint_status(status, &served.endpoint).is_some_and(|it| {
                 it.verdict == Verdict::Down || it.ejected || status.excludes_by_role(it)
             })
         };
@@ -67,7 +67,7 @@ impl<'a> DeliverySummary<'a> {
 
     /// Returns the outage that the lag causes for the provider's clients.
     pub fn outage(&self) -> Outage {
-        outage_among(self.outdated_down, &self.outdated)
+        outage_from_failure_count(self.outdated_down, &self.outdated)
     }
 
     /// Returns the pools of the outdated endpoints.

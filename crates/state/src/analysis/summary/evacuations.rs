@@ -30,7 +30,7 @@ pub struct EvacuationSummary<'a> {
 
 /// Returns the evacuations in force, including the placements from before logic version 19.
 pub fn evacuations(view: &View) -> BTreeMap<&RegionName, EvacuationSummary<'_>> {
-    let mut all = placed_evacuations(view);
+    let mut all = evacuations_from_placements(view);
     for (region, stored) in view.evacuations.iter().filter(|(_, it)| it.is_in_force()) {
         let summary = EvacuationSummary {
             to: stored.to.as_ref(),
@@ -48,7 +48,7 @@ pub fn evacuations(view: &View) -> BTreeMap<&RegionName, EvacuationSummary<'_>> 
     all
 }
 
-fn placed_evacuations(view: &View) -> BTreeMap<&RegionName, EvacuationSummary<'_>> {
+fn evacuations_from_placements(view: &View) -> BTreeMap<&RegionName, EvacuationSummary<'_>> {
     let mut all = BTreeMap::new();
     for status in view.services.values() {
         let placed = status.guidance.placement.as_ref();

@@ -139,13 +139,16 @@ impl AnswerFacts<'_> {
         let mut overrides: Vec<_> = records
             .iter()
             .filter(|record| !is_implied(record))
-            .map(|it| OverrideSummary { record: it.clone(), state: self.state(it, records) })
+            .map(|it| OverrideSummary {
+                record: it.clone(),
+                state: self.override_state(it, records),
+            })
             .collect();
         overrides.sort_by_key(|it| Reverse(it.record.precedence()));
         overrides
     }
 
-    fn state(&self, record: &Intent, all: &[Intent]) -> OverrideState {
+    fn override_state(&self, record: &Intent, all: &[Intent]) -> OverrideState {
         // A standby whose drain was refused is not served, but can get traffic at any time.
         let is_refused = matches!(record.obstacle, Some(IntentObstacle::SafetyRule(_)));
         match record.status(all, self.spec, self.answer) {
@@ -180,14 +183,14 @@ impl AnswerFacts<'_> {
             UnmetReason::Pending
         } else if excludes {
             UnmetReason::NoAlternative
-        } else if targets.any(|pool| self.has_min_up(pool)) {
+        } else if targets.any(|pool| self.meets_min_up(pool)) {
             UnmetReason::Pending
         } else {
             UnmetReason::TargetNotUp
         }
     }
 
-    fn has_min_up(&self, pool: &Pool) -> bool {
+    fn meets_min_up(&self, pool: &Pool) -> bool {
         let up = pool.endpoints.iter().filter(|endpoint| (self.is_up)(&endpoint.name));
         up.count() >= usize::from(pool.min_up)
     }
@@ -202,7 +205,8 @@ impl OverrideSummary {
             blocked: status.blocked.as_deref(),
             writer: status.writer.as_deref(),
             is_up: &|name| {
-                health_of(status, name).is_some_and(|it| it.verdict == Verdict::Up && !it.ejected)
+                endpoint_status(status, name)
+                    .is_some_and(|it| it.verdict == Verdict::Up && !it.ejected)
             },
         };
         facts.overrides(records)
@@ -251,7 +255,7 @@ fn has_drain(view: &View, service: &ServiceId) -> bool {
     records.any(|record| record.precedence() == Precedence::Drain)
 }
 
-pub(super) fn health_of<'a>(
+pub(super) fn endpoint_status<'a>(
     status: &'a ServiceStatus,
     name: &EndpointName,
 ) -> Option<&'a EndpointStatus> {

@@ -21,7 +21,7 @@ use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use holdfast_types::spec::{AddressFamily, Endpoint, Mode, Pool};
 use holdfast_types::time::Timestamp;
 
-use super::overrides::health_of;
+use super::overrides::endpoint_status;
 use crate::recovery::safety::RuleBook;
 use crate::view::View;
 
@@ -103,7 +103,7 @@ impl<'a> ClusterFacts<'a> {
                 plan.services.iter().for_each(|id| triggered.entry(id).or_default().push(plan));
             }
         }
-        let closed_rules = RuleBook::switched_off(&view.resources);
+        let closed_rules = RuleBook::from_switched_off_rules(&view.resources);
         Self { view, has_quorum, is_warming_up: now < view.warm_up_until, closed_rules, triggered }
     }
 
@@ -112,7 +112,7 @@ impl<'a> ClusterFacts<'a> {
         status: &'s ServiceStatus,
         records: &[Intent],
     ) -> FailoverReadiness<'s> {
-        let service = Candidate { status, records };
+        let service = ServiceWithOverrides { status, records };
         let mut readiness = FailoverReadiness {
             obstacles: self.obstacles_to_any_change(&service),
             awaits_promotion: status.spec.follows_primary(),
@@ -127,13 +127,16 @@ impl<'a> ClusterFacts<'a> {
                 readiness.obstacles.extend(self.safety_rule_obstacle(status));
                 service.find_standbys(active, &mut readiness);
             }
-            None => readiness.obstacles.extend(service.missing_endpoint()),
+            None => readiness.obstacles.extend(service.missing_endpoint_obstacle()),
         }
         readiness.obstacles.extend(self.is_warming_up.then_some(FailoverObstacle::WarmUp));
         readiness
     }
 
-    fn obstacles_to_any_change(&self, service: &Candidate<'_, '_>) -> Vec<FailoverObstacle> {
+    fn obstacles_to_any_change(
+        &self,
+        service: &ServiceWithOverrides<'_, '_>,
+    ) -> Vec<FailoverObstacle> {
         use BlockReason::{GroupBudget, Panic, RemovalBudget};
         let status = service.status;
         let served = &status.selection.served;
@@ -142,7 +145,8 @@ impl<'a> ClusterFacts<'a> {
             .iter()
             .filter_map(|it| service.forced_health_record(&it.pool, &it.endpoint))
             .find(|record| record.effect == IntentEffect::ForceUp);
-        let is_stale = |it: &Served| health_of(status, &it.endpoint).is_some_and(|it| it.stale);
+        let is_stale =
+            |it: &Served| endpoint_status(status, &it.endpoint).is_some_and(|it| it.stale);
         let blocked = status.blocked.as_ref().map(|blocked| blocked.reason);
         let limit = blocked.filter(|reason| matches!(reason, GroupBudget | Panic | RemovalBudget));
         let release = self.view.ownership.release_of(&status.spec.dns.name);
@@ -193,12 +197,12 @@ impl<'a> ClusterFacts<'a> {
 }
 
 /// A service with its override records.
-struct Candidate<'s, 'r> {
+struct ServiceWithOverrides<'s, 'r> {
     status: &'s ServiceStatus,
     records: &'r [Intent],
 }
 
-impl<'s> Candidate<'s, '_> {
+impl<'s> ServiceWithOverrides<'s, '_> {
     /// Returns the record that forces the health of an endpoint.
     fn forced_health_record(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
         self.records.iter().rfind(|record| {
@@ -213,13 +217,13 @@ impl<'s> Candidate<'s, '_> {
         }
         match self.forced_health_record(&pool.name, &endpoint.name) {
             Some(record) => record.effect == IntentEffect::ForceUp,
-            None => health_of(self.status, &endpoint.name).is_some_and(|health| {
+            None => endpoint_status(self.status, &endpoint.name).is_some_and(|health| {
                 health.verdict == Verdict::Up && health.role != Some(EndpointRole::Lagging)
             }),
         }
     }
 
-    fn missing_endpoint(&self) -> Option<FailoverObstacle> {
+    fn missing_endpoint_obstacle(&self) -> Option<FailoverObstacle> {
         if self.status.endpoints.len() < 2 {
             return Some(FailoverObstacle::NoStandby);
         }

@@ -18,31 +18,31 @@ use holdfast_types::spec::Policy;
 use holdfast_types::time::Timestamp;
 
 use crate::analysis::steering_windows::SteeringWindows;
-use crate::failover::intents::plan_drain;
+use crate::failover::intents::plan_drain_intent;
 use crate::view::View;
 
 /// Reads the records of any service of a view.
 #[derive(Debug)]
-pub(crate) struct RecordReader<'a> {
+pub(crate) struct IntentReader<'a> {
     view: &'a View,
     /// Present below logic version 19.
-    owners: Option<Owners<'a>>,
+    owners: Option<IntentSources<'a>>,
 }
 
 #[derive(Debug)]
-struct Owners<'a> {
+struct IntentSources<'a> {
     overrides: BTreeMap<&'a ServiceId, Vec<&'a Override>>,
     windows: SteeringWindows<'a>,
 }
 
-impl<'a> RecordReader<'a> {
+impl<'a> IntentReader<'a> {
     pub(crate) fn new(view: &'a View) -> Self {
         let owners = (view.answers.logic_version < OVERRIDE_RECORDS).then(|| {
             let mut overrides: BTreeMap<_, Vec<_>> = BTreeMap::new();
             for stored in view.overrides.values() {
                 overrides.entry(&stored.service).or_default().push(stored);
             }
-            Owners { overrides, windows: SteeringWindows::of(view) }
+            IntentSources { overrides, windows: SteeringWindows::of(view) }
         });
         Self { view, owners }
     }
@@ -56,7 +56,7 @@ impl<'a> RecordReader<'a> {
         };
         // A failback is over with its decision, and a fault has a record only if it moves traffic.
         records.retain(|it| !matches!(it.owner, IntentOwner::Failback | IntentOwner::Drill(_)));
-        records.extend(drill_record(status));
+        records.extend(drill_intent(status));
         for record in &mut records {
             if let IntentOwner::Override(id) | IntentOwner::Failover(id) = &record.owner
                 && let Some(stored) = view.overrides.get(id)
@@ -72,17 +72,17 @@ impl<'a> RecordReader<'a> {
     }
 }
 
-impl Owners<'_> {
+impl IntentSources<'_> {
     fn records(&self, view: &View, status: &ServiceStatus) -> Vec<Intent> {
         let overrides = self.overrides.get(&status.spec.id).into_iter().flatten();
         overrides
             .flat_map(|stored| Intent::from_override(stored, &status.spec))
-            .chain(plan_records(view, status))
-            .chain(self.window_records(status))
+            .chain(recovery_plan_intents(view, status))
+            .chain(self.maintenance_intents(status))
             .collect()
     }
 
-    fn window_records(&self, status: &ServiceStatus) -> Vec<Intent> {
+    fn maintenance_intents(&self, status: &ServiceStatus) -> Vec<Intent> {
         let guidance = &status.guidance;
         let mut records = Vec::new();
         for (window, covered) in self.windows.coverage(&status.spec) {
@@ -108,9 +108,9 @@ impl Owners<'_> {
     }
 }
 
-fn plan_records(view: &View, status: &ServiceStatus) -> Vec<Intent> {
+fn recovery_plan_intents(view: &View, status: &ServiceStatus) -> Vec<Intent> {
     let Some(placed) = &status.guidance.placement else { return Vec::new() };
-    let record = plan_drain(placed, view.runs.get(&RunId(placed.run)).map(|run| &**run));
+    let record = plan_drain_intent(placed, view.runs.get(&RunId(placed.run)).map(|run| &**run));
     let effect = match status.spec.policy {
         Policy::Failover if placed.is_whole() => IntentEffect::Prefer,
         _ => IntentEffect::Share(placed.layout.share),
@@ -120,7 +120,7 @@ fn plan_records(view: &View, status: &ServiceStatus) -> Vec<Intent> {
     preference.into_iter().chain((!placed.layout.drained.is_empty()).then_some(record)).collect()
 }
 
-fn drill_record(status: &ServiceStatus) -> Option<Intent> {
+fn drill_intent(status: &ServiceStatus) -> Option<Intent> {
     let fault = status.guidance.fault.as_ref()?;
     let record = Intent::from_fault(&status.guidance, Timestamp::default())?;
     Some(Intent { expiry: Some(fault.until), ..record })

@@ -211,6 +211,10 @@ fn backups_in_shared_stores_outlive_their_host() {
         let mut ledger = BackupLedger::clone(&site.state.data.backups);
         ledger.entries[0].store = store.into();
         ledger.entries[1].follows = follows.into();
-        assert_eq!(ledger.remove_lost(|agent| agent == "a1").len(), lost, "{store} {follows}");
+        assert_eq!(
+            ledger.remove_lost_backups(|agent| agent == "a1").len(),
+            lost,
+            "{store} {follows}"
+        );
     }
 }

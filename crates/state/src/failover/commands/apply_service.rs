@@ -84,9 +84,9 @@ impl State {
     ) -> Result<(Declared, Cow<'a, Service>), Rejection> {
         let (declared, merged) = self.check_service_without_quota(service, if_revision)?;
         if declared.changed {
-            self.check_leases_kept(service)?;
+            self.check_no_lease_conflict(service)?;
             self.check_name_kept(service)?;
-            self.check_overrides_kept(&merged)?;
+            self.check_edit_preserves_overrides(&merged)?;
             self.check_service_quotas(&[&*merged])?;
         }
         Ok((declared, merged))
@@ -142,7 +142,7 @@ impl State {
             self.touch_zone(&old.dns.name, work.index);
         }
         self.touch_zone(&service.dns.name, work.index);
-        self.follow_renames(work, &service);
+        self.apply_renames(work, &service);
         let spec = Arc::new(service);
         let at = self.data.at;
         if old.is_none() {

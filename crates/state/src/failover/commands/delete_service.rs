@@ -36,7 +36,7 @@ impl State {
         self.touch_zone(&spec.dns.name, work.index);
         self.retire_writer(work, id, &spec.dns.name);
         self.remove_service(id);
-        self.forget_in_evacuations(id);
+        self.remove_from_evacuations(id);
         self.data.unindexed().headroom.remove(id);
         self.data.unindexed().offline.services.remove(id);
         work.emit(Some(id), Event::ServiceDeleted);

@@ -75,7 +75,7 @@ fn apply_report(
 ) {
     let is_current = index >= service.deliveries[position].decided_index;
     if (is_current || has_epoch) && report.lag.is_none() {
-        accept(service, position, report, now);
+        mark_delivered(service, position, report, now);
     }
     let delivery = &mut service.deliveries[position];
     if !is_current {
@@ -102,7 +102,12 @@ fn apply_report(
 }
 
 /// Records that a provider has the served endpoints, and when its former records expire.
-fn accept(service: &mut ServiceState, position: usize, report: &DeliveryReport, now: Timestamp) {
+fn mark_delivered(
+    service: &mut ServiceState,
+    position: usize,
+    report: &DeliveryReport,
+    now: Timestamp,
+) {
     let delivery = &mut service.deliveries[position];
     let had_other_records = delivery.lag.take().is_some_and(|lag| lag.problem.is_some());
     let is_new_answer = had_other_records || delivery.accepted_epoch != service.epoch;

@@ -60,7 +60,7 @@ impl State {
         self.check_writer_override(service, order)?;
         check_ttl(spec, self.data.settings.ttl_floor, order)?;
         check_order(reason, ticket, lasting)?;
-        self.check_room_for_override()?;
+        self.check_override_limit()?;
         let id = OverrideId(self.entry_number());
         let expires_at = self.data.at + lasting;
         let order = Override {
@@ -84,7 +84,7 @@ impl State {
         Ok(Reply::Ordered { id, expires_at })
     }
 
-    pub(crate) fn check_room_for_override(&self) -> Result<(), Rejection> {
+    pub(crate) fn check_override_limit(&self) -> Result<(), Rejection> {
         if self.data.overrides.len() < MAX_OVERRIDES {
             return Ok(());
         }

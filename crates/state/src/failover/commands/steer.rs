@@ -60,7 +60,7 @@ impl State {
                 let is_evacuation = placed.is_none_or(|placed| placed.plan.as_str() == EVACUATE);
                 let mut ended = self.end_placement(work, id, false, reason);
                 if is_evacuation {
-                    ended = ended.or(self.leave_evacuations(work, id, reason));
+                    ended = ended.or(self.exempt_from_evacuations(work, id, reason));
                 }
                 let missing = || not_found("placement", format!("of service {id}"));
                 work.emit(Some(id), ended.ok_or_else(missing)?);
@@ -109,9 +109,9 @@ impl State {
             return refused(format!("service {id} would move to pool {wanted}, not to {pool}"));
         }
         // These brakes may have begun since the last decision.
-        let is_exempt =
-            self.data.settings.exempt_outages && self.service(id)?.failed_at().is_some();
-        let budget_wait = self.move_budget_wait(id).filter(|_| !is_exempt);
+        let is_exempt = self.data.settings.exempt_outages
+            && self.service(id)?.earliest_failure_time().is_some();
+        let budget_wait = self.move_budget_wait_end(id).filter(|_| !is_exempt);
         if let Some(until) = self.hidden_until(id).max(budget_wait) {
             let brakes = "a pause, the warm-up or the group's budget";
             return refused(format!("{brakes} holds service {id} until {until}"));

@@ -34,7 +34,7 @@ struct Planner<'a> {
 }
 
 /// Why a pool cannot take traffic.
-struct Problem {
+struct PoolProblem {
     why: String,
     next_step: String,
 }
@@ -48,8 +48,13 @@ impl State {
         let mut pools: Vec<&Pool> =
             service.spec.pools.iter().filter(|it| !it.endpoints.is_empty()).collect();
         pools.sort_by_key(|pool| pool.priority);
-        let planner =
-            Planner { state: self, service, request, records: self.intents_of(service), pools };
+        let planner = Planner {
+            state: self,
+            service,
+            request,
+            records: self.service_intents(service),
+            pools,
+        };
         match request.goal {
             TrafficGoal::Failover(pool) => planner.failover(pool.as_ref()),
             TrafficGoal::Failback => planner.failback(),
@@ -61,8 +66,8 @@ impl State {
 
 impl<'a> Planner<'a> {
     fn failover(&self, name: Option<&PoolName>) -> Result<TrafficEdits, Rejection> {
-        let first = self.first_pool()?;
-        let usual = self.usual_pool().unwrap_or(first);
+        let first = self.highest_priority_pool()?;
+        let usual = self.pool_when_all_healthy().unwrap_or(first);
         let id = self.request.service;
         let target = match name {
             Some(name) => self
@@ -108,8 +113,8 @@ impl<'a> Planner<'a> {
 
     /// Returns to the pool that a plan chose. Only from there does it undo the plan's placement.
     fn failback(&self) -> Result<TrafficEdits, Rejection> {
-        let first = self.first_pool()?;
-        let usual = self.usual_pool().unwrap_or(first);
+        let first = self.highest_priority_pool()?;
+        let usual = self.pool_when_all_healthy().unwrap_or(first);
         if self.is_serving(usual) && self.failovers_and_pins().is_empty() {
             self.edits_to_return_to_pool(first, true)
         } else {
@@ -127,13 +132,13 @@ impl<'a> Planner<'a> {
         let is_home = self.service.automatic.active.as_ref() == Some(&target.name);
         let mut holds = self.records.iter().filter(|it| it.applies(IntentEffect::HoldFailback));
         if !is_home && let Some(hold) = holds.find(|it| it.selector.covers_pool(&target.name)) {
-            return Err(self.request.refused_by(hold));
+            return Err(self.request.override_rejection(hold));
         }
         let placed = self.service.guidance.placement.as_ref().filter(|_| ends_placement);
         let run = placed.and_then(|placed| self.state.data.runs.get(&RunId(placed.run)));
         if let Some(run) = run.filter(|run| run.is_open()) {
             let why = format!("run {} of plan {} is still moving it", run.id, run.plan);
-            return Err(self.request.refused(why, format!("holdfast plan status {}", run.id)));
+            return Err(self.request.rejection(why, format!("holdfast plan status {}", run.id)));
         }
         let has_returned =
             is_home && self.is_serving(target) && !self.family_awaits_failback(target);
@@ -181,15 +186,15 @@ impl<'a> Planner<'a> {
                 .extend(self.overrides().filter(|it| matches!(it.order, Order::Drain(_))).cloned());
             return Ok(edits);
         };
-        let wanted = self.endpoints_in(scope);
+        let wanted = self.endpoints_in_scope(scope);
         for stored in self.overrides().filter(|stored| !stored.is_failover()) {
             let Order::Drain(drained) = &stored.order else { continue };
-            let covered = self.endpoints_in(drained);
+            let covered = self.endpoints_in_scope(drained);
             if drained == scope || !covered.is_empty() && covered.is_subset(&wanted) {
                 edits.ended.push(stored.clone());
             } else if !covered.is_disjoint(&wanted) {
                 let why = format!("override {} drains all of {drained}", stored.id);
-                return Err(self.request.refused(why, self.undrain_command(drained)));
+                return Err(self.request.rejection(why, self.undrain_command(drained)));
             }
         }
         if edits.is_empty() {
@@ -199,28 +204,28 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns the pool with the best priority. Errors: the service does not fail over by command.
-    fn first_pool(&self) -> Result<&'a Pool, Rejection> {
+    fn highest_priority_pool(&self) -> Result<&'a Pool, Rejection> {
         let spec = &self.service.spec;
         let id = &spec.id;
         if spec.policy != Policy::Failover {
-            return Err(self.request.refused(
+            return Err(self.request.rejection(
                 format!("its policy, {}, has no active pool", spec.policy.label()),
                 format!("holdfast drain {id} POOL, or holdfast undrain {id} POOL"),
             ));
         }
         if spec.follows_primary() {
-            return Err(self.request.refused(
+            return Err(self.request.rejection(
                 "DNS follows the primary that the database itself chooses",
                 "switch over with the database's own tools, such as patronictl switchover".into(),
             ));
         }
         let missing =
-            || self.request.refused("it has no endpoints", format!("holdfast edit service {id}"));
+            || self.request.rejection("it has no endpoints", format!("holdfast edit service {id}"));
         self.pools.first().copied().ok_or_else(missing)
     }
 
     /// Returns the pool that serves if all are healthy, and only a plan steers the service.
-    fn usual_pool(&self) -> Option<&'a Pool> {
+    fn pool_when_all_healthy(&self) -> Option<&'a Pool> {
         self.pools.iter().copied().min_by_key(|pool| {
             (
                 self.has_plan_override(IntentEffect::Avoid, pool),
@@ -237,7 +242,7 @@ impl<'a> Planner<'a> {
     /// Returns the pool to which the service has failed over already, or else the next healthy one.
     fn default_target(&self, usual: &Pool) -> Result<&'a Pool, Rejection> {
         let id = self.request.service;
-        let is_fit = |pool: &&Pool| self.problem_of(pool).is_none();
+        let is_fit = |pool: &&Pool| self.pool_problem(pool).is_none();
         let next_writer =
             self.service.next_writer_pool().and_then(|it| self.service.pool_named(it));
         let has_left = |pool: &&Pool| pool.name != usual.name || pool.name != self.pools[0].name;
@@ -260,27 +265,28 @@ impl<'a> Planner<'a> {
         };
         match others.iter().copied().filter(is_fit).min_by_key(|pool| is_drained(pool)) {
             Some(pool) if !is_drained(pool) => Ok(pool),
-            Some(Pool { name, .. }) => Err(self.request.refused(
+            Some(Pool { name, .. }) => Err(self.request.rejection(
                 format!("the only healthy alternative, pool {name}, is drained"),
                 format!("to use it anyway: holdfast failover {id} --to {name}"),
             )),
             None if others.is_empty() => Err(self
                 .request
-                .refused("it has no other pool", format!("holdfast edit service {id}"))),
+                .rejection("it has no other pool", format!("holdfast edit service {id}"))),
             None => {
-                let problems = others.iter().filter_map(|pool| self.problem_of(pool));
+                let problems = others.iter().filter_map(|pool| self.pool_problem(pool));
                 let problems: Vec<String> = problems.map(|problem| problem.why).collect();
-                Err(self.request.refused(problems.join("; "), self.request.explain()))
+                Err(self.request.rejection(problems.join("; "), self.request.explain_hint()))
             }
         }
     }
 
     fn check_pool_can_serve(&self, pool: &Pool) -> Result<(), Rejection> {
-        self.problem_of(pool).map_or(Ok(()), |it| Err(self.request.refused(it.why, it.next_step)))
+        self.pool_problem(pool)
+            .map_or(Ok(()), |it| Err(self.request.rejection(it.why, it.next_step)))
     }
 
     /// Returns why a pool cannot take traffic, whatever failovers, plans and drills say.
-    fn problem_of(&self, pool: &Pool) -> Option<Problem> {
+    fn pool_problem(&self, pool: &Pool) -> Option<PoolProblem> {
         let mut usable = 0;
         let mut drains = Vec::new();
         let mut failures = Vec::new();
@@ -307,19 +313,19 @@ impl<'a> Planner<'a> {
         let missing = usize::from(*min_up).checked_sub(usable).filter(|missing| *missing > 0)?;
         if drains.len() >= missing {
             let why = format!("pool {name} is drained by {}", drains[0].owner);
-            return Some(Problem { why, next_step: self.end_command(drains[0]) });
+            return Some(PoolProblem { why, next_step: self.end_command(drains[0]) });
         }
         failures.truncate(MAX_NAMED);
         let why = match failures.is_empty() {
             true => format!("pool {name} has fewer endpoints than its min_up of {min_up}"),
             false => format!("pool {name} is not healthy ({})", failures.join(", ")),
         };
-        let mut next_step = self.request.explain();
+        let mut next_step = self.request.explain_hint();
         if may_recover {
             next_step
                 .insert_str(0, "a repaired endpoint stays DOWN until enough checks pass; see ");
         }
-        Some(Problem { why, next_step })
+        Some(PoolProblem { why, next_step })
     }
 
     fn end_command(&self, drain: &Intent) -> String {
@@ -388,7 +394,7 @@ impl<'a> Planner<'a> {
         self.service.selection.active.as_ref() == Some(&pool.name)
     }
 
-    fn endpoints_in(&self, scope: &Scope) -> BTreeSet<&'a EndpointName> {
+    fn endpoints_in_scope(&self, scope: &Scope) -> BTreeSet<&'a EndpointName> {
         let covered = self
             .service
             .spec

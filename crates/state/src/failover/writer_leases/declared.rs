@@ -12,7 +12,7 @@ use crate::log::command::Rejection;
 use crate::view::publish::zone_of;
 
 /// Returns `true` if a hook of this type can fence or switch over the endpoints of a service.
-fn can_act_on(hook: &Hook, service: &Service) -> bool {
+fn hook_supports_service(hook: &Hook, service: &Service) -> bool {
     match hook.r#type {
         HookType::Prometheus => false,
         HookType::Guard => service.failover.exclusive.as_ref().is_some_and(|rules| rules.guarded),
@@ -41,7 +41,7 @@ impl State {
         for (field, name) in service.hooks() {
             let problem = match Hook::named(&self.data.resources, name) {
                 None => format!("there is no hook {name}; declare it first"),
-                Some(hook) if can_act_on(hook, service) => continue,
+                Some(hook) if hook_supports_service(hook, service) => continue,
                 Some(hook) if hook.r#type == HookType::Guard => {
                     format!("hook {name} runs on guards; set guarded: true, or name another hook")
                 }
@@ -62,7 +62,9 @@ impl State {
         }
         let specs = self.data.services.values().map(|service| &service.spec);
         let mut users = specs.filter(|spec| spec.hooks().any(|(_, name)| *name == resource.name));
-        let Some(user) = users.find(|spec| !can_act_on(hook, spec)) else { return Ok(()) };
+        let Some(user) = users.find(|spec| !hook_supports_service(hook, spec)) else {
+            return Ok(());
+        };
         let why = match hook.r#type {
             HookType::Guard => {
                 "has no guards to run it; apply the service with guarded: true first"

@@ -149,7 +149,7 @@ impl State {
         let moves = !writer.unknown && endpoint.name != writer.endpoint.endpoint;
         if moves && self.diagnosed_verdict(service, writer, &endpoint.name) == Verdict::Down {
             let problem = format!("{} is down", endpoint.name);
-            let problem = self.with_missing_heartbeat(problem, service, &endpoint.name);
+            let problem = self.append_missing_heartbeat_note(problem, service, &endpoint.name);
             return refused(problem, format!("holdfast explain {id}"));
         }
         if !force {
@@ -184,7 +184,8 @@ impl State {
             );
         }
         if !self.can_take_over(service, writer, to) {
-            let problem = self.with_missing_heartbeat(format!("{to} is not up"), service, to);
+            let problem =
+                self.append_missing_heartbeat_note(format!("{to} is not up"), service, to);
             return refused(problem, format!("holdfast explain {id}"));
         }
         Ok(())
@@ -193,7 +194,7 @@ impl State {
 
 impl Pass<'_, '_> {
     /// Undoes a command's changes to overrides if its switchover has failed.
-    pub(super) fn conclude_command(&mut self) {
+    pub(super) fn finish_switchover_command(&mut self) {
         let has_failed = !self.writer.refusal.is_empty();
         let has_succeeded = self.writer.switchover.is_none() && self.writer.published;
         if !has_failed && !has_succeeded {

@@ -51,7 +51,7 @@ impl State {
         name: &EndpointName,
     ) -> Verdict {
         match self.fresh_verdict(service, name) {
-            Verdict::Down if self.fits_role(service, writer, name) => Verdict::Up,
+            Verdict::Down if self.is_fit_for_role(service, writer, name) => Verdict::Up,
             fresh => fresh,
         }
     }
@@ -76,16 +76,21 @@ impl State {
     }
 
     /// Returns `true` for a writer that is kept, and for an overloaded standby, which still replicates.
-    fn fits_role(&self, service: &ServiceState, writer: &Writer, name: &EndpointName) -> bool {
+    fn is_fit_for_role(
+        &self,
+        service: &ServiceState,
+        writer: &Writer,
+        name: &EndpointName,
+    ) -> bool {
         if *name == writer.endpoint.endpoint {
             return writer.is_down_without_failover();
         }
         writer.standbys.contains_key(name)
-            && self.symptom_of(service, name) == Some(Symptom::Overloaded)
+            && self.endpoint_symptom(service, name) == Some(Symptom::Overloaded)
     }
 
     /// Returns how an endpoint fails its checks; `None` unless it is down.
-    fn symptom_of(&self, service: &ServiceState, name: &EndpointName) -> Option<Symptom> {
+    fn endpoint_symptom(&self, service: &ServiceState, name: &EndpointName) -> Option<Symptom> {
         let endpoint = service.endpoints.get(name).filter(|it| it.verdict == Verdict::Down)?;
         let checks = endpoint.required_checks(&service.spec);
         let failed = checks.filter(|(_, check)| check.verdict == Verdict::Down);
@@ -107,7 +112,7 @@ impl State {
     }
 
     /// Adds to a message about an endpoint that its heartbeat is missing, if it is.
-    pub(super) fn with_missing_heartbeat(
+    pub(super) fn append_missing_heartbeat_note(
         &self,
         message: String,
         service: &ServiceState,
@@ -140,12 +145,12 @@ impl Pass<'_, '_> {
         if is_down && self.state.fresh_verdict(&self.service, name) == Verdict::Unknown {
             return;
         }
-        let symptom = self.state.symptom_of(&self.service, name);
+        let symptom = self.state.endpoint_symptom(&self.service, name);
         let symptom = symptom.filter(|symptom| self.has_hook() || symptom.has_explicit_cause());
-        self.writer.diagnosis = symptom.map(|symptom| self.diagnosis_of(symptom));
+        self.writer.diagnosis = symptom.map(|symptom| self.diagnose_symptom(symptom));
     }
 
-    fn diagnosis_of(&mut self, symptom: Symptom) -> Diagnosis {
+    fn diagnose_symptom(&mut self, symptom: Symptom) -> Diagnosis {
         let known = self.writer.diagnosis.map(|known| known.with_symptom(symptom, self.at));
         let known = known.unwrap_or(Diagnosis::new(symptom, self.at));
         let held_until = self.writer.failover_for(symptom).map(|last| last.holds_until(&known));
@@ -173,7 +178,7 @@ impl Pass<'_, '_> {
     /// Returns `true` if an endpoint is down, but may be selected.
     fn is_selectable_while_down(&self, name: &EndpointName) -> bool {
         let is_chosen = *name == self.writer.endpoint.endpoint || name == self.writer.selected();
-        self.state.fits_role(&self.service, &self.writer, name)
+        self.state.is_fit_for_role(&self.service, &self.writer, name)
             && (is_chosen || self.can_take_over(name))
     }
 
@@ -182,7 +187,7 @@ impl Pass<'_, '_> {
     }
 
     /// Returns `true` if the hook's test commit would say something about a symptom.
-    fn can_test(&self, symptom: Symptom) -> bool {
+    fn is_test_commit_useful(&self, symptom: Symptom) -> bool {
         let Promoter::Hook(rules) = &self.promoter else { return false };
         let hook = Hook::named(&self.state.data.resources, &rules.hook);
         // A guard commits locally, even on a server that no client can reach.
@@ -190,10 +195,10 @@ impl Pass<'_, '_> {
     }
 
     /// Asks the hook for a test commit, if the diagnosis needs one.
-    pub(super) fn test_commit(&mut self) {
+    pub(super) fn request_test_commit(&mut self) {
         let may_call = self.service.spec.failover.mode != Mode::Observe;
         let diagnosis = self.fresh_diagnosis().filter(|it| may_call && it.needs_test());
-        match diagnosis.filter(|it| self.can_test(it.symptom)) {
+        match diagnosis.filter(|it| self.is_test_commit_useful(it.symptom)) {
             None => self.cancel_if(|action| action == WriterAction::TestCommit),
             Some(diagnosis) => {
                 if !self.waits_until(diagnosis.next_test_at) {

@@ -62,7 +62,7 @@ impl Pass<'_, '_> {
             self.take_ping_result(name);
             let mut check = self.writer.guard_checks.remove(name).unwrap_or_default();
             if check.call.is_none() && check.next_at <= self.at {
-                check.call = self.open_ping(&hook, name);
+                check.call = self.start_guard_ping(&hook, name);
                 check.next_at = self.at + RETRY_AFTER;
             }
             self.waits_until(check.next_at);
@@ -70,7 +70,7 @@ impl Pass<'_, '_> {
         }
     }
 
-    fn open_ping(&mut self, hook: &ResourceName, name: &EndpointName) -> Option<CallId> {
+    fn start_guard_ping(&mut self, hook: &ResourceName, name: &EndpointName) -> Option<CallId> {
         if self.state.data.calls.open.len() >= MAX_OPEN_CALLS {
             return None;
         }

@@ -23,7 +23,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 const RELAPSE_WITHIN: Duration = Duration::from_secs(60);
 
 /// Returns the end of the pause after a standby's last stall.
-fn rejoins_at(standby: &Standby) -> Timestamp {
+fn earliest_rejoin_time(standby: &Standby) -> Timestamp {
     let Some(relapses) = standby.stalls.checked_sub(1) else { return Timestamp(0) };
     let pause = FIRST_PAUSE.saturating_mul(4_u32.saturating_pow(relapses));
     standby.stalled_at + pause.min(LONGEST_PAUSE)
@@ -49,11 +49,11 @@ impl Pass<'_, '_> {
             Some(it) if it.symptom == Symptom::Unwritable => {}
             _ => self.detach_down_standbys(&names),
         }
-        self.rejoin();
+        self.rejoin_standbys();
     }
 
     /// Returns `true` if something suggests that commits could wait for this standby.
-    fn is_faulty(&self, name: &EndpointName) -> bool {
+    fn is_standby_faulty(&self, name: &EndpointName) -> bool {
         let Some(standby) = self.writer.standbys.get(name) else { return false };
         let role = self.service.endpoints.get(name).and_then(|endpoint| endpoint.role);
         standby.behind
@@ -66,17 +66,17 @@ impl Pass<'_, '_> {
     }
 
     pub(super) fn has_faulty_standby(&self) -> bool {
-        self.writer.standbys.iter().any(|(name, it)| !it.detached && self.is_faulty(name))
+        self.writer.standbys.iter().any(|(name, it)| !it.detached && self.is_standby_faulty(name))
     }
 
     /// Detaches the faulty standbys, and the others if there are none or that is not enough.
     fn detach_blocking_standbys(&mut self, names: &[EndpointName], since: Timestamp) {
         let is_overloaded =
             self.writer.diagnosis.is_some_and(|it| it.symptom == Symptom::Overloaded);
-        let spares_others = names.iter().any(|name| self.is_faulty(name))
+        let spares_others = names.iter().any(|name| self.is_standby_faulty(name))
             && (is_overloaded || self.waits_until(since + DETACH_WITHIN / 2));
         for name in names {
-            if spares_others && !self.is_faulty(name) {
+            if spares_others && !self.is_standby_faulty(name) {
                 continue;
             }
             // These wait for a commit themselves, and a rejoin would attach the standby again.
@@ -120,7 +120,7 @@ impl Pass<'_, '_> {
     }
 
     /// Lets the standbys rejoin that are up and behind.
-    fn rejoin(&mut self) {
+    fn rejoin_standbys(&mut self) {
         if self.writer.state != WriterState::Writable {
             return;
         }
@@ -133,7 +133,7 @@ impl Pass<'_, '_> {
                 && retry.is_some_and(|it| it.action == Action::Detach && !it.problem.is_empty());
             if standby.behind && !needs_detach && self.is(name, Verdict::Up) {
                 let is_wanted = self.writer.switchover.iter().any(|it| it.to == *name);
-                let not_before = (!is_wanted).then(|| rejoins_at(standby));
+                let not_before = (!is_wanted).then(|| earliest_rejoin_time(standby));
                 rejoining.push((retry.map(|retry| retry.at), name.clone(), not_before));
             }
         }
@@ -157,7 +157,7 @@ impl Pass<'_, '_> {
             }
             // No check will show when a standby that is up has recovered.
             if is_up && problem.is_none() {
-                if diagnosis.since > rejoins_at(standby) + RELAPSE_WITHIN {
+                if diagnosis.since > earliest_rejoin_time(standby) + RELAPSE_WITHIN {
                     standby.stalls = 0;
                 }
                 let is_new = standby.stalled_at < diagnosis.since;

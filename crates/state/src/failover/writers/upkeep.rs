@@ -60,7 +60,7 @@ impl Pass<'_, '_> {
             | (WriterState::Unverified, Promoter::Plan { .. }) => {
                 self.finish();
                 self.keep_standbys();
-                self.test_commit();
+                self.request_test_commit();
             }
             (WriterState::AwaitsPlan, Promoter::Plan { .. }) => {}
             (WriterState::Unverified | WriterState::AwaitsPlan, Promoter::Hook(_)) => {
@@ -189,9 +189,10 @@ impl Pass<'_, '_> {
             let next = self.writer.selected();
             match self.writer.unknown {
                 true => (cause, has_failed),
-                false => {
-                    (self.state.with_missing_heartbeat(cause, &self.service, next), has_failed)
-                }
+                false => (
+                    self.state.append_missing_heartbeat_note(cause, &self.service, next),
+                    has_failed,
+                ),
             }
         });
         self.record_outage(cause);

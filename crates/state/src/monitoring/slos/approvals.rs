@@ -58,13 +58,17 @@ impl State {
         self.check_right_to(actor, &to_approve(resource), Some(&resource.spec))?;
         self.index
             .rights
-            .persons()
+            .person_rule()
             .require_human_user(actor, "approve an exclusion or a waiver")?;
-        self.check_not_author(actor, resource)
+        self.check_approver_is_not_author(actor, resource)
     }
 
     /// Errors: the approver of an exclusion wrote it under another name, or with a token.
-    fn check_not_author(&self, actor: &Actor, resource: &Resource) -> Result<(), Rejection> {
+    fn check_approver_is_not_author(
+        &self,
+        actor: &Actor,
+        resource: &Resource,
+    ) -> Result<(), Rejection> {
         let ResourceSpec::Exclusion(Exclusion { author, .. }) = &resource.spec else {
             return Ok(());
         };
@@ -72,14 +76,15 @@ impl State {
         if *author == actor.name {
             return Ok(());
         }
-        let persons = self.index.rights.persons();
+        let persons = self.index.rights.person_rule();
         let key = DeclarationKey::Resource(resource.key());
         let revisions = self.data.revisions.get(&key.to_string());
-        let is_writer =
-            |writer: &Actor| writer.name == *author && persons.is_behind(&actor.name, writer);
+        let is_writer = |writer: &Actor| {
+            writer.name == *author && persons.may_control_actor(&actor.name, writer)
+        };
         let has_written = revisions
             .is_some_and(|all| all.iter().filter_map(|one| one.actor.as_ref()).any(is_writer));
-        if has_written || persons.is_behind(author, actor) {
+        if has_written || persons.may_control_actor(author, actor) {
             let problem =
                 format!("{} cannot be the second person for an exclusion of {author}", actor.name);
             let next_step =

@@ -22,7 +22,7 @@ use crate::monitoring::journeys::journey_of;
 use crate::{CheckState, EndpointState, OpinionState, ServiceState, Snapshot};
 
 /// Updates the trails of an SLO's service or journey, and returns the levels from the first change.
-pub(super) fn follow(
+pub(super) fn update_endpoint_histories(
     data: &Snapshot,
     service: &ServiceState,
     slo: &Slo,
@@ -43,7 +43,7 @@ pub(super) fn follow(
     }
     let sights = named.iter().map(|(name, sight)| (name.as_str(), *sight)).collect();
     let first = trails.follow(slo, &sights, data.at).first().map_or(data.at, |step| step.from);
-    trails.journey_steps(slo, journey, first.max(trails.settled))
+    trails.journey_level_steps(slo, journey, first.max(trails.settled))
 }
 
 /// Returns the state of each endpoint that is served or has a trail, by its name.

@@ -15,7 +15,7 @@ use holdfast_types::spec::Settings;
 use holdfast_types::time::Timestamp;
 
 use crate::State;
-use crate::failover::deliveries::lag_note;
+use crate::failover::deliveries::describe_delivery_lag;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
 use crate::recovery::drill::{DrillOutcome, DrillRun, DrillStage, DrilledService};
@@ -275,8 +275,8 @@ impl State {
     /// Describes the first service of a drill whose answer a DNS provider lacks.
     pub(super) fn describe_undelivered_answer(&self, run: &DrillRun) -> Option<String> {
         run.services.keys().find_map(|id| {
-            let delivery = self.data.services.get(id)?.undelivered()?;
-            Some(format!("{id}: {}", lag_note(delivery, &self.data.failing_providers)))
+            let delivery = self.data.services.get(id)?.oldest_pending_delivery()?;
+            Some(format!("{id}: {}", describe_delivery_lag(delivery, &self.data.failing_providers)))
         })
     }
 

@@ -196,7 +196,7 @@ impl State {
         let later =
             later.filter(|it| it.parent != Some(run.id) && it.state != RunState::RolledBack);
         // An evacuation and a plan do not undo each other, unless they are about the same region.
-        let is_evacuation = |run: &PlanRun| self.is_region_run(run);
+        let is_evacuation = |run: &PlanRun| self.is_evacuation_run(run);
         let later = later.filter(|it| {
             it.spec.region == run.spec.region || !is_evacuation(it) && !is_evacuation(run)
         });
@@ -205,7 +205,7 @@ impl State {
             let problem = format!("the later run {} took service {id}", other.id);
             return Err(refused(problem, "roll that run back first, or run a plan back"));
         }
-        if self.is_region_run(run) && self.region_changed_by(run).is_none() {
+        if self.is_evacuation_run(run) && self.region_changed_by_run(run).is_none() {
             let problem = format!("a later evacuation or return has replaced run {}", run.id);
             return Err(refused(
                 problem,
@@ -282,7 +282,7 @@ impl State {
         let record = &run.steps[place];
         let (step, name) = (&run.spec.steps[usize::from(record.step)], name_of(run, record));
         if step.by_other {
-            self.check_other_person(actor, run, &name)?;
+            self.check_approver_is_other_person(actor, run, &name)?;
         }
         if !run.may_override(record) {
             let problem = format!("later steps rely on {name}, which is blocked: {}", record.note);
@@ -299,13 +299,13 @@ impl State {
     }
 
     /// Checks the approver of a step with `by_other`. Errors: it is not another person.
-    fn check_other_person(
+    fn check_approver_is_other_person(
         &self,
         actor: &Actor,
         run: &PlanRun,
         name: &str,
     ) -> Result<(), Rejection> {
-        let persons = self.index.rights.persons();
+        let persons = self.index.rights.person_rule();
         persons.require_human_user(actor, "approve this step")?;
         let mut starter = run.by.clone();
         let is_starter = if self.data.logic_version < ANOTHER_PERSON {
@@ -318,7 +318,7 @@ impl State {
             {
                 starter.name.clone_from(&drill.by);
             }
-            persons.is_behind(&actor.name, &starter)
+            persons.may_control_actor(&actor.name, &starter)
         };
         if is_starter || actor.kind != ActorKind::Person {
             let problem = format!("{name} needs a person other than {}", starter.name);

@@ -24,7 +24,7 @@ impl State {
     /// Returns what a run would do now. Errors: it would be refused.
     pub fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
         let run = self.prepare_run(request, Actor::system())?;
-        if let Some(region) = self.region_to_change(&request.of) {
+        if let Some(region) = self.region_for_new_run(&request.of) {
             self.check_region_idle(region)?;
             return self.preview_evacuation(run, region);
         }

@@ -37,20 +37,20 @@ const SWITCHOVER_RETRY: Duration = Duration::from_secs(1);
 
 impl State {
     /// Returns the region whose stored evacuation a new run would change.
-    pub(super) fn region_to_change<'a>(&self, of: &'a RunOf) -> Option<&'a RegionName> {
+    pub(super) fn region_for_new_run<'a>(&self, of: &'a RunOf) -> Option<&'a RegionName> {
         let RunOf::Region { region, back, .. } = of else { return None };
         let is_stored = self.data.evacuations.get(region).is_some_and(|it| it.is_in_force());
         (self.data.logic_version >= OVERRIDE_RECORDS && (is_stored || !back)).then_some(region)
     }
 
     /// Returns the region whose stored evacuation a run changes.
-    pub(crate) fn region_changed_by<'a>(&self, run: &'a PlanRun) -> Option<&'a RegionName> {
+    pub(crate) fn region_changed_by_run<'a>(&self, run: &'a PlanRun) -> Option<&'a RegionName> {
         let region = run.spec.region.as_ref()?;
         (self.data.evacuations.get(region)?.run == run.id).then_some(region)
     }
 
     /// Returns `true` if a run has changed a stored evacuation, even if it was not the last to.
-    pub(super) fn is_region_run(&self, run: &PlanRun) -> bool {
+    pub(super) fn is_evacuation_run(&self, run: &PlanRun) -> bool {
         [EVACUATE, super::start::RETURN].contains(&run.plan.as_str())
             && RecoveryPlan::named(&self.data.resources, &run.plan).is_none()
             && run.spec.region.as_ref().is_some_and(|it| self.data.evacuations.contains_key(it))
@@ -67,7 +67,7 @@ impl State {
     }
 
     /// Returns the evacuation as a run leaves it after its last wave.
-    fn evacuation_after(&self, run: &PlanRun, region: &RegionName) -> Evacuation {
+    fn evacuation_after_run(&self, run: &PlanRun, region: &RegionName) -> Evacuation {
         let pending = BTreeSet::new();
         match self.data.evacuations.get(region).filter(|_| run.spec.direction == Direction::Back) {
             Some(present) => Evacuation {
@@ -97,10 +97,10 @@ impl State {
         run: &PlanRun,
         region: &RegionName,
     ) {
-        let mut evacuation = self.evacuation_after(run, region);
+        let mut evacuation = self.evacuation_after_run(run, region);
         let former = self.data.evacuations.get(region);
         for (id, _) in run.targets.iter().filter(|(_, target)| target.wave > 0) {
-            evacuation.set_covered(id, former.is_some_and(|former| former.covers(id)));
+            evacuation.set_service_covered(id, former.is_some_and(|former| former.covers(id)));
         }
         if let Some(mut former) = former.map(|former| Evacuation::clone(former)) {
             evacuation.earlier = core::mem::take(&mut former.earlier);
@@ -145,7 +145,7 @@ impl State {
     }
 
     /// Brings the task's service into the evacuation or out of it, and waits for its switchover.
-    pub(super) fn move_with_region(
+    pub(super) fn run_evacuation_task(
         &mut self,
         work: &mut ApplyContext<'_>,
         turn: &mut TaskContext<'_>,
@@ -159,7 +159,9 @@ impl State {
             false => turn.run.spec.direction != Direction::Back,
         };
         if self.data.evacuations.get(region).is_some_and(|it| it.covers(&id) != is_covered) {
-            self.change_evacuation(region, |evacuation| evacuation.set_covered(&id, is_covered));
+            self.change_evacuation(region, |evacuation| {
+                evacuation.set_service_covered(&id, is_covered)
+            });
             if !is_covered {
                 self.end_migrated_placement(work, &id, region);
             }
@@ -197,7 +199,8 @@ impl State {
         if turn.task.stage == 0 {
             // A writer never fails back by itself, so the operator has to know.
             let home = &turn.target()?.to;
-            if is_return && service.prefers(home) && self.check_up(id, home).is_err() {
+            if is_return && service.outranks_serving_pool(home) && self.check_up(id, home).is_err()
+            {
                 turn.run.left_out.push(id.clone());
             }
             return None;
@@ -227,7 +230,7 @@ impl State {
 
     /// Returns the state in which a run ends: an evacuation that left services behind has failed.
     pub(super) fn end_evacuation_run(&mut self, run: &mut PlanRun, state: RunState) -> RunState {
-        let Some(region) = self.region_changed_by(run).cloned() else { return state };
+        let Some(region) = self.region_changed_by_run(run).cloned() else { return state };
         if state == RunState::RolledBack {
             self.reverse_evacuation(run, &region);
         }
@@ -296,7 +299,7 @@ impl State {
         let mut data = self.snapshot_for_service(id)?;
         data.evacuations.insert(region.clone(), evacuation.clone());
         let mut copy = Self::restore(data);
-        copy.preview_decision_after(id, |copy, work| {
+        copy.preview_decision_after_change(id, |copy, work| {
             if evacuation.is_returning {
                 copy.end_migrated_placement(work, id, region);
             }
@@ -311,7 +314,7 @@ impl State {
         mut run: PlanRun,
         region: &RegionName,
     ) -> Result<DryRun, Rejection> {
-        let evacuation = Arc::new(self.evacuation_after(&run, region));
+        let evacuation = Arc::new(self.evacuation_after_run(&run, region));
         let mut steps = Vec::new();
         let mut stuck: BTreeMap<ServiceId, String> = BTreeMap::new();
         for wave in 0..run.waves {
@@ -355,7 +358,7 @@ impl State {
 
 impl ServiceState {
     /// Returns `true` if a pool comes before the one that serves.
-    fn prefers(&self, pool: &PoolName) -> bool {
+    fn outranks_serving_pool(&self, pool: &PoolName) -> bool {
         let priority =
             |name: &PoolName| Some(self.spec.pools.iter().find(|it| it.name == *name)?.priority);
         priority(pool) < self.selection.active.as_ref().and_then(priority)

@@ -18,14 +18,14 @@ use crate::pipeline::ApplyContext;
 use crate::recovery::run::{PlanRun, StepRecord, StepState, StepTask};
 
 /// Tasks by the wave and place of their step.
-type CatchUp = BTreeMap<(u16, u16), Vec<StepTask>>;
+type CatchUpTasks = BTreeMap<(u16, u16), Vec<StepTask>>;
 
 fn awaits_providers(step: &PlanStep) -> bool {
     step.watches() || matches!(step.r#type, StepType::WaitTtl | StepType::Verify)
 }
 
 /// Returns the services that a run has left behind.
-pub(super) fn services(run: &PlanRun) -> BTreeSet<ServiceId> {
+pub(super) fn deferred_services(run: &PlanRun) -> BTreeSet<ServiceId> {
     let tasks = run.steps.iter().flat_map(|record| &record.deferred);
     tasks.filter_map(|task| task.service.clone()).collect()
 }
@@ -48,11 +48,15 @@ pub(super) fn is_repeated_provider_wait(run: &PlanRun, place: usize) -> bool {
 }
 
 /// Returns the deferred tasks that begin now; `None` if `next` can begin without their services.
-pub(super) fn catch_up(run: &PlanRun, next: &[(u16, u16)], at: Timestamp) -> Option<CatchUp> {
+pub(super) fn due_catch_up_tasks(
+    run: &PlanRun,
+    next: &[(u16, u16)],
+    at: Timestamp,
+) -> Option<CatchUpTasks> {
     let step_at = |place: u16| &run.spec.steps[usize::from(place)];
     let owing = || run.steps.iter().filter(|record| !record.deferred.is_empty());
     let (wave, first) = owing().map(|record| (record.wave, record.step)).min()?;
-    let left = services(run);
+    let left = deferred_services(run);
     let is_blocked = next
         .iter()
         .any(|&(wave, place)| step_needs_deferred_service(run, wave, step_at(place), &left));
@@ -62,7 +66,7 @@ pub(super) fn catch_up(run: &PlanRun, next: &[(u16, u16)], at: Timestamp) -> Opt
     let is_beside = |record: &&StepRecord| {
         record.wave == wave && (first + 1..=record.step).all(|place| step_at(place).with_previous)
     };
-    let steps: CatchUp =
+    let steps: CatchUpTasks =
         owing().filter(is_beside).map(|it| ((wave, it.step), it.deferred.clone())).collect();
     let acts = steps.keys().any(|&(_, place)| has_effect(step_at(place)));
     let gates = stale_gates(run, wave, first, &left, at);
@@ -76,16 +80,16 @@ fn stale_gates(
     place: u16,
     left: &BTreeSet<ServiceId>,
     at: Timestamp,
-) -> CatchUp {
+) -> CatchUpTasks {
     let earlier = (0..place).rev().map(|place| (place, &run.spec.steps[usize::from(place)]));
     let since_effect = earlier.take_while(|(_, step)| !has_effect(step));
-    let mut gates = CatchUp::new();
+    let mut gates = CatchUpTasks::new();
     for (place, step) in since_effect.filter(|(_, step)| step.r#type == StepType::Lag) {
         let last = run.steps.iter().rfind(|it| (it.wave, it.step) == (wave, place));
         let Some(last) = last else { continue };
         // The newest end counts, so slow gates cannot make each other old again and again.
         if last.ended_at.is_some_and(|end| at.since(end) <= LAG_RESULT_LIFETIME) {
-            return CatchUp::new();
+            return CatchUpTasks::new();
         }
         if last.state == StepState::Done {
             let takers = run.takers(wave, step).filter(|(id, _)| left.contains(*id));
@@ -103,7 +107,7 @@ impl State {
         &mut self,
         work: &mut ApplyContext<'_>,
         run: &mut PlanRun,
-        steps: CatchUp,
+        steps: CatchUpTasks,
     ) -> bool {
         if run.paused {
             return false;
@@ -121,7 +125,7 @@ impl State {
     pub(super) fn awaits_overdue_providers(&self, run: &PlanRun, record: &StepRecord) -> bool {
         let is_overdue = |task: &StepTask| {
             let service = task.service.as_ref().and_then(|id| self.data.services.get(id));
-            let delivery = service.and_then(|it| it.undelivered());
+            let delivery = service.and_then(|it| it.oldest_pending_delivery());
             !task.problem.is_empty() && delivery.is_some_and(|it| it.is_overdue())
         };
         run.heading.is_none()
@@ -131,13 +135,16 @@ impl State {
     }
 
     /// Returns `true` if only overdue providers hold a step, and that delays others in an outage.
-    pub(super) fn providers_delay_others(&self, run: &PlanRun, place: usize) -> bool {
+    pub(super) fn providers_delay_other_services(&self, run: &PlanRun, place: usize) -> bool {
         let record = &run.steps[place];
         let is_held = self.awaits_overdue_providers(run, record);
-        if !is_held || is_repeated_provider_wait(run, place) || !self.is_urgent(run) {
+        if !is_held
+            || is_repeated_provider_wait(run, place)
+            || !self.would_ttl_wait_prolong_outage(run)
+        {
             return false;
         }
-        let mut left = services(run);
+        let mut left = deferred_services(run);
         left.extend(record.tasks.iter().filter_map(|task| task.service.clone()));
         run.course(run.position())
             .take_while(|&(wave, _, step)| !step_needs_deferred_service(run, wave, step, &left))
@@ -146,7 +153,7 @@ impl State {
     }
 
     /// Fails a step, and defers it for the services that have not completed it.
-    pub(super) fn leave_behind(
+    pub(super) fn defer_unfinished_services(
         &mut self,
         work: &mut ApplyContext<'_>,
         run: &mut PlanRun,

@@ -39,7 +39,7 @@ impl State {
     }
 
     /// Returns `true` if waiting for a TTL would prolong an outage of any service of the run.
-    pub(super) fn is_urgent(&self, run: &PlanRun) -> bool {
+    pub(super) fn would_ttl_wait_prolong_outage(&self, run: &PlanRun) -> bool {
         run.ungraceful || run.targets.iter().any(|(id, target)| self.are_out(id, &target.from))
     }
 

@@ -55,7 +55,7 @@ impl State {
             return Err(Rejection::InvalidOrder(problem.into()));
         }
         let run = PlanRun { drill, ..self.prepare_run(request, by)? };
-        match self.region_to_change(&request.of) {
+        match self.region_for_new_run(&request.of) {
             Some(region) => {
                 self.check_region_idle(region)?;
                 self.begin_evacuation_run(work, &run, region);
@@ -159,7 +159,7 @@ impl State {
         };
         let mut steps: Vec<_> =
             [StepType::Check].iter().chain(moves).copied().map(PlanStep::of).collect();
-        if self.region_to_change(of).is_some() {
+        if self.region_for_new_run(of).is_some() {
             // A stored evacuation needs only the last step.
             steps.drain(..moves.len());
         }
@@ -238,7 +238,7 @@ impl State {
     fn choose_targets(&self, run: &mut PlanRun, of: &RunOf) -> Result<Vec<&Service>, Rejection> {
         let spec = run.spec.clone();
         let mut moved = Vec::new();
-        let is_stored = self.region_to_change(of).is_some();
+        let is_stored = self.region_for_new_run(of).is_some();
         let is_return = is_stored && spec.direction == Direction::Back;
         // If the destination exists at all, a service that lacks it still leaves the region.
         let has_destination =
@@ -336,14 +336,14 @@ impl State {
 
     /// Checks that there is room for a run, and that no other one has its services.
     pub(super) fn check_free(&self, run: &PlanRun) -> Result<(), Rejection> {
-        if self.region_changed_by(run).is_some() {
+        if self.region_changed_by_run(run).is_some() {
             return Ok(());
         }
         let open = || {
             self.data
                 .runs
                 .values()
-                .filter(|other| other.is_open() && self.region_changed_by(other).is_none())
+                .filter(|other| other.is_open() && self.region_changed_by_run(other).is_none())
         };
         if open().count() >= PlanRun::MOST_OPEN {
             let what = "open runs".to_string();

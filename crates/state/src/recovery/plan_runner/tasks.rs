@@ -10,7 +10,7 @@ use holdfast_ops::resource::{
 use holdfast_types::id::{RegionName, ResourceName, ServiceId};
 use holdfast_types::time::{Timestamp, for_certain};
 
-use crate::failover::deliveries::lag_note;
+use crate::failover::deliveries::describe_delivery_lag;
 use crate::failover::writers::{is_demotion, is_promotion};
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::{CallOwner, CallResult, CallSide, NewCall};
@@ -128,8 +128,8 @@ impl State {
         if turn.run.heading.is_some() && !turn.undo && !has_answered {
             return Progress::Same;
         }
-        if let Some(region) = self.region_changed_by(turn.run).cloned() {
-            return self.move_with_region(work, turn, &region);
+        if let Some(region) = self.region_changed_by_run(turn.run).cloned() {
+            return self.run_evacuation_task(work, turn, &region);
         }
         if let Some(progress) = self.lacking_premise(turn) {
             return progress;
@@ -157,7 +157,7 @@ impl State {
             StepType::Release => self.release_placement(work, turn),
             StepType::Wait => done_if(*turn.task.until.get_or_insert(at + turn.step.hold()) <= at),
             StepType::LowerTtl => self.lower_ttl(turn),
-            StepType::WaitTtl => self.wait_ttl(turn),
+            StepType::WaitTtl => self.await_ttl_expiry(turn),
             StepType::Verify => self.await_delivery(turn).unwrap_or(done_if(turn.task.stage > 0)),
             StepType::Notify => Progress::Done,
             StepType::Approval => self.await_approval(turn),
@@ -171,14 +171,14 @@ impl State {
 
     /// Returns the progress of a task while a DNS provider lacks the answer of its service.
     pub(super) fn await_delivery(&self, turn: &TaskContext<'_>) -> Option<Progress> {
-        let delivery = self.service_of(turn)?.undelivered()?;
+        let delivery = self.service_of(turn)?.oldest_pending_delivery()?;
         Some(match delivery.is_overdue() {
-            true => Progress::Held(lag_note(delivery, &self.data.failing_providers)),
+            true => Progress::Held(describe_delivery_lag(delivery, &self.data.failing_providers)),
             false => Progress::Open,
         })
     }
 
-    fn wait_ttl(&self, turn: &mut TaskContext<'_>) -> Progress {
+    fn await_ttl_expiry(&self, turn: &mut TaskContext<'_>) -> Progress {
         if let Some(progress) = self.await_delivery(turn) {
             return progress;
         }

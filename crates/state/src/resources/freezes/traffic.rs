@@ -16,7 +16,7 @@ use crate::recovery::run::{PlanRun, RunChange, RunOf};
 use crate::{ServiceState, State};
 
 /// What a command does to the traffic of one service.
-enum Change {
+enum TrafficChange {
     /// Leaves these pools or endpoints; without any, the present answer.
     Leave(Vec<Scope>),
     /// Sends all traffic to this pool.
@@ -25,7 +25,7 @@ enum Change {
     Return,
 }
 
-impl Change {
+impl TrafficChange {
     fn from_order(order: &Order) -> Option<Self> {
         match order {
             Order::Drain(scope) => Some(Self::Leave([scope.clone()].into())),
@@ -69,7 +69,7 @@ impl State {
             return Ok(());
         }
         let changes = self.traffic_changes(command).unwrap_or_default();
-        if !changes.iter().all(|(id, change)| self.is_elective(id, change)) {
+        if !changes.iter().all(|(id, change)| self.is_elective_change(id, change)) {
             return Ok(());
         }
         for (id, _) in changes {
@@ -81,13 +81,20 @@ impl State {
     }
 
     /// Returns what a command does to each service; `None` if it moves no traffic or is invalid.
-    fn traffic_changes(&self, command: &Command) -> Option<Vec<(ServiceId, Change)>> {
+    fn traffic_changes(&self, command: &Command) -> Option<Vec<(ServiceId, TrafficChange)>> {
         let (id, change) = match command {
-            Command::SetOverride { service, order, .. } => (service, Change::from_order(order)?),
-            Command::Steer { service, request, .. } => (service, Change::from_request(request)?),
+            Command::SetOverride { service, order, .. } => {
+                (service, TrafficChange::from_order(order)?)
+            }
+            Command::Steer { service, request, .. } => {
+                (service, TrafficChange::from_request(request)?)
+            }
             Command::ClearOverride { id, .. } => {
                 let ended = self.data.overrides.get(id)?;
-                (&ended.service, Change::from_order(&ended.order).and(Some(Change::Return))?)
+                (
+                    &ended.service,
+                    TrafficChange::from_order(&ended.order).and(Some(TrafficChange::Return))?,
+                )
             }
             Command::StartRun(request) => return self.changes_of_run(&request.of),
             // An open run was admitted, and must be able to turn back.
@@ -100,7 +107,7 @@ impl State {
         Some([(id.clone(), change)].into())
     }
 
-    fn changes_of_run(&self, of: &RunOf) -> Option<Vec<(ServiceId, Change)>> {
+    fn changes_of_run(&self, of: &RunOf) -> Option<Vec<(ServiceId, TrafficChange)>> {
         let (_, parent) = self.plan_of(of).ok()?;
         let children = parent.children().into_iter();
         let children = children.filter_map(|name| RecoveryPlan::named(&self.data.resources, name));
@@ -109,24 +116,24 @@ impl State {
             for service in self.services_of(plan) {
                 let pools = plan.sources(&service.spec).into_iter();
                 let sources = pools.map(|pool| Scope::Pool(pool.name.clone())).collect();
-                changes.push((service.spec.id.clone(), Change::Leave(sources)));
+                changes.push((service.spec.id.clone(), TrafficChange::Leave(sources)));
             }
         }
         Some(changes)
     }
 
-    fn changes_of_rollback(&self, run: &PlanRun) -> Vec<(ServiceId, Change)> {
+    fn changes_of_rollback(&self, run: &PlanRun) -> Vec<(ServiceId, TrafficChange)> {
         let runs =
             self.data.runs.values().filter(|it| it.id == run.id || it.parent == Some(run.id));
         runs.flat_map(|run| &run.targets)
             .map(|(id, target)| {
-                (id.clone(), Change::Leave([Scope::Pool(target.to.clone())].into()))
+                (id.clone(), TrafficChange::Leave([Scope::Pool(target.to.clone())].into()))
             })
             .collect()
     }
 
     /// Returns `false` if a change responds to a failure, or keeps traffic where it is.
-    fn is_elective(&self, id: &ServiceId, change: &Change) -> bool {
+    fn is_elective_change(&self, id: &ServiceId, change: &TrafficChange) -> bool {
         let Some(service) = self.data.services.get(id) else { return true };
         let served = &service.selection.served;
         let is_failing = service.selection.refused
@@ -136,11 +143,11 @@ impl State {
             || !served.iter().all(|one| self.is_known_up(service, &one.endpoint));
         match change {
             _ if is_failing => false,
-            Change::Leave(scopes) => {
+            TrafficChange::Leave(scopes) => {
                 scopes.iter().all(|scope| self.is_healthy_source(service, scope))
             }
-            Change::GoTo(pool) => served.iter().any(|one| one.pool != *pool),
-            Change::Return => true,
+            TrafficChange::GoTo(pool) => served.iter().any(|one| one.pool != *pool),
+            TrafficChange::Return => true,
         }
     }
 

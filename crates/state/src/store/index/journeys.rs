@@ -35,7 +35,7 @@ impl JourneyIndex {
     }
 
     /// Returns the SLOs of the journeys that name a service.
-    pub(crate) fn slos_measuring(&self, id: &ServiceId) -> impl Iterator<Item = &ResourceName> {
+    pub(crate) fn slos_for_service(&self, id: &ServiceId) -> impl Iterator<Item = &ResourceName> {
         self.of_service(id).filter_map(|journey| self.slos.get(journey)).flatten()
     }
 

@@ -34,7 +34,7 @@ mod zones;
 pub(crate) use alerts::weight;
 pub(crate) use journeys::JourneyIndex;
 pub(crate) use regions::RegionIndex;
-pub(crate) use services::{have_same_names, name_delta, names_of_service};
+pub(crate) use services::{endpoint_name_delta, have_same_names, names_of_service};
 pub(crate) use store::{Guarded, indexed, indexed_fork};
 
 use alloc::collections::BTreeSet;

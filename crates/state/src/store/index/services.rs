@@ -11,7 +11,7 @@ use holdfast_types::name::DnsName;
 use holdfast_types::spec::{Endpoint, Service};
 use holdfast_types::time::Timestamp;
 
-use super::tiers::QueuePlace;
+use super::tiers::BudgetQueuePosition;
 use super::{Index, reschedule};
 use crate::failover::endpoint_delta::{EndpointDelta, all_endpoints};
 use crate::view::publish::zone_of;
@@ -24,12 +24,12 @@ pub(super) type UsageByNamespace = BTreeMap<String, ServiceUsage>;
 pub(super) struct IndexedService {
     pub(super) spec: Arc<Service>,
     due: Option<Timestamp>,
-    place: QueuePlace,
+    place: BudgetQueuePosition,
 }
 
 impl IndexedService {
     pub(super) fn of(state: &ServiceState) -> Self {
-        Self { spec: state.spec.clone(), due: due(state), place: QueuePlace::new(state) }
+        Self { spec: state.spec.clone(), due: due(state), place: BudgetQueuePosition::new(state) }
     }
 }
 
@@ -54,23 +54,23 @@ pub(crate) fn names_of_service(service: &Service, endpoints: &[&Endpoint]) -> Ve
 
 /// Returns `true` if both declarations of a service have the same names.
 pub(crate) fn have_same_names(a: &Service, b: &Service) -> bool {
-    have_same_own_names(a, b)
+    have_same_service_names(a, b)
         && a.endpoints().map(|(_, e)| &e.name).eq(b.endpoints().map(|(_, e)| &e.name))
 }
 
-fn have_same_own_names(a: &Service, b: &Service) -> bool {
+fn have_same_service_names(a: &Service, b: &Service) -> bool {
     a.dns.name == b.dns.name
         && a.dns.read_name == b.dns.read_name
         && a.dns.external == b.dns.external
 }
 
 /// Returns the endpoints whose DNS names or addresses change when a service comes, changes or goes.
-pub(crate) fn name_delta<'a>(
+pub(crate) fn endpoint_name_delta<'a>(
     before: Option<&'a Service>,
     after: Option<&'a Service>,
 ) -> EndpointDelta<'a> {
     match before.zip(after) {
-        Some((before, after)) if have_same_own_names(before, after) => {
+        Some((before, after)) if have_same_service_names(before, after) => {
             EndpointDelta::between(before, after)
         }
         _ => EndpointDelta {
@@ -120,7 +120,7 @@ impl Index {
         {
             return false;
         }
-        let delta = name_delta(before.map(|one| &**one), after.map(|one| &**one));
+        let delta = endpoint_name_delta(before.map(|one| &**one), after.map(|one| &**one));
         if let Some(before) = before {
             self.disown_service_names(before, &delta.removed);
         }

@@ -252,7 +252,7 @@ impl State {
     /// Returns a copy for reading, whose index has only the orders and the safety rules.
     pub(crate) fn with_orders_and_rules(&self) -> Self {
         let (orders, rules) = (self.index.orders.clone(), self.index.rules.clone());
-        let windows = self.index.windows.only_steering();
+        let windows = self.index.windows.clone_steering_windows();
         let index = Guarded(Index { orders, rules, windows, ..Index::default() });
         Self { data: self.data.clone(), index, ..Self::new(self.data.group) }
     }

@@ -8,7 +8,7 @@ use crate::{EndpointState, ServiceState};
 
 /// The place of a service in the queue for a budget.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct QueuePlace {
+pub(super) struct BudgetQueuePosition {
     tier: u8,
     /// What keeps a failed endpoint in its answer, if anything does.
     waits_for: Option<BlockReason>,
@@ -16,11 +16,12 @@ pub(super) struct QueuePlace {
     has_failed_over: bool,
 }
 
-impl QueuePlace {
+impl BudgetQueuePosition {
     pub(super) fn new(service: &ServiceState) -> Self {
-        let blocked = service.blocked.as_ref().filter(|_| service.failed_at().is_some());
+        let blocked =
+            service.blocked.as_ref().filter(|_| service.earliest_failure_time().is_some());
         let has_failed_over = !service.moves.is_empty()
-            && service.failed_at().is_none()
+            && service.earliest_failure_time().is_none()
             && service.endpoints.values().any(EndpointState::has_failed);
         Self {
             tier: service.tier(),
@@ -32,11 +33,15 @@ impl QueuePlace {
 
 /// Number of services at each place.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct TierIndex(BTreeMap<QueuePlace, usize>);
+pub(crate) struct TierIndex(BTreeMap<BudgetQueuePosition, usize>);
 
 impl TierIndex {
     /// Records that a service comes, changes or goes.
-    pub(super) fn changed(&mut self, before: Option<QueuePlace>, after: Option<QueuePlace>) {
+    pub(super) fn changed(
+        &mut self,
+        before: Option<BudgetQueuePosition>,
+        after: Option<BudgetQueuePosition>,
+    ) {
         if before == after {
             return;
         }
@@ -50,16 +55,16 @@ impl TierIndex {
     }
 
     /// Returns the number of services in more important tiers that have not failed over yet.
-    pub(crate) fn above(&self, tier: u8) -> usize {
+    pub(crate) fn count_in_higher_tiers(&self, tier: u8) -> usize {
         self.count(|place| place.tier < tier && !place.has_failed_over)
     }
 
     /// Returns the number of those that wait for a budget with a failed endpoint in their answer.
-    pub(crate) fn waiting_above(&self, tier: u8, budget: BlockReason) -> usize {
+    pub(crate) fn count_waiting_in_higher_tiers(&self, tier: u8, budget: BlockReason) -> usize {
         self.count(|place| place.tier < tier && place.waits_for == Some(budget))
     }
 
-    fn count(&self, matches: impl Fn(&QueuePlace) -> bool) -> usize {
+    fn count(&self, matches: impl Fn(&BudgetQueuePosition) -> bool) -> usize {
         self.0.iter().filter(|(place, _)| matches(place)).map(|(_, count)| count).sum()
     }
 }

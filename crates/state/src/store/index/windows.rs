@@ -54,7 +54,7 @@ impl WindowIndex {
     }
 
     /// Returns a copy that knows only the windows that change answers.
-    pub(super) fn only_steering(&self) -> Self {
+    pub(super) fn clone_steering_windows(&self) -> Self {
         Self {
             calendars: self.calendars.clone(),
             steering: self.steering.clone(),

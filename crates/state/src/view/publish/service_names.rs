@@ -87,7 +87,7 @@ fn endpoint_answers(
 }
 
 /// Returns `true` if an unchanged endpoint has the data that it had when a status was published.
-pub(super) fn keeps_endpoint_answers(
+pub(super) fn can_reuse_endpoint_answers(
     data: &Snapshot,
     status: &ServiceStatus,
     state: &ServiceState,
@@ -160,10 +160,10 @@ fn serving_shares(data: &Snapshot, state: &ServiceState, served: &[Served]) -> L
     if data.logic_version < REACHABLE_SHARES || !may_skip_endpoints {
         return serving;
     }
-    serving.matching_dns(&set_builder(data, state, &latencies_of(data, state)), served)
+    serving.matching_dns(&record_set_builder(data, state, &latencies_of(data, state)), served)
 }
 
-fn set_builder<'a>(
+fn record_set_builder<'a>(
     data: &Snapshot,
     state: &'a ServiceState,
     latencies: &'a Latencies,
@@ -191,7 +191,7 @@ fn own_sets(
 ) -> Vec<RecordSet> {
     let latencies = latencies_of(data, state);
     let served = answered(data, state).0;
-    let builder = set_builder(data, state, &latencies);
+    let builder = record_set_builder(data, state, &latencies);
     let sets_of = |served: &[Served]| build(&builder, served);
     let (mut sets, routes) = (sets_of(served), &state.rerouting.routes);
     if !routes.is_empty() {

@@ -36,8 +36,8 @@ pub fn dead_aliases<'a>(view: &View, zone: &'a Zone) -> Vec<(&'a DnsName, &'a Dn
 fn with_zone(view: &View, zone: &Zone) -> Answers {
     let mut answers = view.answers.as_ref().clone();
     let Zone { name: apex, soa, ttl, .. } = zone;
-    let name_servers = view.name_servers_for(zone);
-    let members = name_servers.iter().filter(|_| zone.follows_members());
+    let name_servers = view.predict_name_servers(zone);
+    let members = name_servers.iter().filter(|_| zone.uses_members_as_name_servers());
     let glue = members.flat_map(|server| server.glue(*ttl));
     let old = names_of_zone(&answers, apex);
     let of_service =

@@ -15,7 +15,7 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
     client.begin_again();
     let mut all = Vec::new();
     for zone in zones(client).await {
-        if zone.follows_members() {
+        if zone.uses_members_as_name_servers() {
             all.push(format!(
                 "delete the NS and glue records of {} in the parent of zone {zone}; to list \
                  those that remain: holdfast zone name-servers {zone}",

@@ -217,7 +217,11 @@ pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Fa
 /// Warns of zones that list their name servers, and so still name the lost hosts.
 fn declared_name_servers(zones: &[Zone], state: &State) -> Vec<String> {
     let is_declared = |zone: &&Zone| {
-        state.snapshot().zones.get(&zone.name).is_some_and(|old| !old.zone.follows_members())
+        state
+            .snapshot()
+            .zones
+            .get(&zone.name)
+            .is_some_and(|old| !old.zone.uses_members_as_name_servers())
     };
     let warning = |zone: &Zone| {
         format!(

@@ -309,7 +309,7 @@ fn expectations(check: &mut Value, options: &Node) {
         for pattern in
             options.items(&format!("fail_if_body_{rule}_regexp")).iter().filter_map(regex)
         {
-            assert(check, &format!("body {operator}"), &pattern.for_check());
+            assert(check, &format!("body {operator}"), &pattern.to_check_syntax());
         }
         for one in options.items(&format!("fail_if_header_{rule}")) {
             let Some((name, pattern)) = one.text("header").zip(one.at("regexp").and_then(regex))
@@ -324,7 +324,7 @@ fn expectations(check: &mut Value, options: &Node) {
                 }
                 _ => {}
             }
-            assert(check, &format!("header {name} {operator}"), &pattern.for_check());
+            assert(check, &format!("header {name} {operator}"), &pattern.to_check_syntax());
         }
     }
     match options.text("compression") {
@@ -372,7 +372,7 @@ fn record_pattern(node: &Node) -> Option<String> {
         );
     }
     pattern.replace('\t', ' ');
-    Some(pattern.for_check())
+    Some(pattern.to_check_syntax())
 }
 
 /// Converts `body.PATH OPERATOR CONSTANT` or `body.PATH.METHOD('TEXT')` to an assertion.
@@ -446,7 +446,7 @@ fn with_literal_groups(text: &str) -> Option<Value> {
 fn dialogue(check: &mut Value, options: &Node, ending: &str) -> bool {
     let mut upgrades = false;
     for step in options.items("query_response") {
-        let expect = step.at("expect").and_then(regex).map(|pattern| pattern.for_check());
+        let expect = step.at("expect").and_then(regex).map(|pattern| pattern.to_check_syntax());
         let expect = expect.as_deref().filter(|pattern| !pattern.is_empty());
         let mut send = step.at("send").and_then(|node| bytes(node, ending));
         if let (Some(_), Some(Value::String(text))) = (expect, &mut send) {

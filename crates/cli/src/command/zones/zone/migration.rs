@@ -10,7 +10,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
-use holdfast_state::regions::zone_migration::can_merge;
+use holdfast_state::regions::zone_migration::can_merge_into_parent;
 use holdfast_types::logic_version::REGION_SUBZONES;
 use holdfast_types::{DnsName, RegionName};
 use holdfast_wire::pb::v1 as pb;
@@ -207,7 +207,9 @@ impl Mover<'_> {
         else {
             return Ok(());
         };
-        if stored.dynamic.is_empty() && can_merge(&super::name_servers::served(&stored)?) {
+        if stored.dynamic.is_empty()
+            && can_merge_into_parent(&super::name_servers::served(&stored)?)
+        {
             return Ok(());
         }
         let problem = format!("cannot move {zone}: only its services can merge into zone {parent}");

@@ -44,7 +44,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let declared: Zone = export::decode("zone", answer.zone)?;
     let data = json!({
         "zone": args.zone.as_str(),
-        "follows_members": declared.follows_members(),
+        "follows_members": declared.uses_members_as_name_servers(),
         "records": records,
     });
     session.finish(&Page::line(data, records.join("\n")).warnings(warning))
@@ -64,7 +64,7 @@ async fn follow_members(
         ))
         .next("change them on the primaries"));
     }
-    if zone.follows_members() {
+    if zone.uses_members_as_name_servers() {
         return Ok(None);
     }
     zone.name_servers.clear();

@@ -82,7 +82,9 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
         let served = name_servers::served(&stored)?;
         let stored: Zone = export::decode("zone", stored.zone)?;
         // The import of an export must not freeze the list.
-        if stored.follows_members() && name_servers::have_same_name_servers(&served, &zone) {
+        if stored.uses_members_as_name_servers()
+            && name_servers::have_same_name_servers(&served, &zone)
+        {
             zone.name_servers.clear();
         }
         zone = Zone {

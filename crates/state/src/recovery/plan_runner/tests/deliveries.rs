@@ -73,7 +73,7 @@ impl Site {
     }
 
     fn lagging_provider(&self) -> Option<&str> {
-        self.service("db").undelivered().map(|it| it.provider.as_str())
+        self.service("db").oldest_pending_delivery().map(|it| it.provider.as_str())
     }
 
     fn alert_text(&mut self, key: &str) -> String {
@@ -513,7 +513,7 @@ fn one_alert_explains_a_thousand_lagging_services_and_all_recover() {
     }
     site.pass(MINUTE);
     assert!(site.alerts_of("Dns").is_empty());
-    assert!(names.iter().all(|name| site.service(name).undelivered().is_none()));
+    assert!(names.iter().all(|name| site.service(name).oldest_pending_delivery().is_none()));
 }
 
 /// Lets `web` fail in the pool that it was moved to, which triggers another plan.

@@ -84,7 +84,7 @@ fn an_agent_takes_no_name_that_is_in_use_and_no_service_takes_an_agents() {
     assert_eq!(servers(&mut state), ["a1", "a3"]);
 
     let zone = Zone { records: [address_at("a3.svc.test")].into(), ..automatic("svc.test") };
-    assert_eq!(state.view().name_servers_for(&zone).len(), 1);
+    assert_eq!(state.view().predict_name_servers(&zone).len(), 1);
     apply(&mut state, declare_zone(zone));
     assert_eq!(servers(&mut state), ["a1"]);
     assert_eq!(published(&mut state, "a3.svc.test"), "192.0.2.99");
