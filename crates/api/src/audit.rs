@@ -312,7 +312,8 @@ struct Export {
 impl Export {
     async fn page(&self) -> Result<ExportPage, Status> {
         let query = self.query.clone();
-        let read_page = if self.is_binary { ExportPage::binary } else { ExportPage::json };
+        let read_page =
+            if self.is_binary { ExportPage::read_binary } else { ExportPage::read_json };
         let read = self.context.readers.read(&self.client, move |audit| read_page(audit, &query));
         let closed = self.context.closing.cancelled();
         tokio::select! {
@@ -332,14 +333,14 @@ struct ExportPage {
 }
 
 impl ExportPage {
-    fn json(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
+    fn read_json(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
         let Exported { lines, next } = audit.export(query)?;
         let has_secret = lines.contains("\"sealed:");
         let response = pb::ExportLogResponse { lines, records: Vec::new() };
         Ok(Self { response, has_secret, next })
     }
 
-    fn binary(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
+    fn read_binary(audit: &AuditLog, query: &Query) -> Result<Self, ExportError> {
         let page = audit.export_records(query)?;
         let has_secret = page.records.iter().any(record_has_secret);
         let records = page.records.iter().map(|record| record.as_bytes().to_vec()).collect();

@@ -117,7 +117,7 @@ fn search(
         let id = entry.id.parse::<ServiceId>().ok();
         let status = id.as_ref().and_then(|id| view.services.get(id));
         pb::FoundService {
-            line: status.map(|status| lines.full_line(status, true)),
+            line: status.map(|status| lines.line_with_full_summary(status, true)),
             uptime: id.and_then(|id| view.outages.get(&id)).map(|outages| uptime(outages, now)),
             ..Default::default()
         }

@@ -95,7 +95,7 @@ impl Declarations {
         &self,
         call: Call<pb::ApplyResourceRequest>,
     ) -> Result<(pb::ApplyResourceResponse, Vec<String>), Status> {
-        let resource = self.prepare(&call).await;
+        let resource = self.validate_and_seal_resource(&call).await;
         let if_revision = call.body.if_revision;
         let warn = |resource| provider_warnings::for_resource(&self.0.latest(), resource);
         let mut provider_warnings = resource.as_ref().map(warn).unwrap_or_default();
@@ -123,7 +123,10 @@ impl Declarations {
     }
 
     /// Validates the resource of a request, and seals its secrets.
-    async fn prepare(&self, call: &Call<pb::ApplyResourceRequest>) -> Result<Resource, Refusal> {
+    async fn validate_and_seal_resource(
+        &self,
+        call: &Call<pb::ApplyResourceRequest>,
+    ) -> Result<Resource, Refusal> {
         let resource = self.taking_place(declared(call.body.resource.clone())?)?;
         let resource = self.with_sealed_secrets(resource, call.session.is_some())?;
         let resource = lints::admit_resource(&self.0, resource)?;

@@ -176,7 +176,10 @@ impl Registry {
             copy: view.copies.get(&name).map(|status| copy_entry(status)),
             serial: served.map_or(0, |answers| answers.serial),
             signed: served.is_some_and(|answers| !answers.signing.keys.is_empty()),
-            name_servers: served_servers(&view, &name).iter().map(Convert::to_proto).collect(),
+            name_servers: published_name_servers(&view, &name)
+                .iter()
+                .map(Convert::to_proto)
+                .collect(),
         })
     }
 
@@ -203,7 +206,10 @@ impl Registry {
                 parent_unchecked: signing.map_or_else(Vec::new, |s| s.parent_unchecked(name)),
                 missing_keys: missing_keys(zone, &view),
                 dynamic: count(dynamic.flatten().count()),
-                name_servers: served_servers(&view, name).iter().map(Convert::to_proto).collect(),
+                name_servers: published_name_servers(&view, name)
+                    .iter()
+                    .map(Convert::to_proto)
+                    .collect(),
                 follows_members: zone.uses_members_as_name_servers(),
             }
         });
@@ -218,7 +224,7 @@ fn patch(view: &View, zone: &Zone) -> Option<ZonePatch> {
     taken.then(|| ZonePatch::between((stored, *revision), zone))
 }
 
-fn served_servers<'a>(view: &'a View, apex: &DnsName) -> &'a [NameServer] {
+fn published_name_servers<'a>(view: &'a View, apex: &DnsName) -> &'a [NameServer] {
     view.served_zone(apex).map_or(&[], |zone| &zone.name_servers)
 }
 
@@ -228,7 +234,7 @@ fn removed_servers(zone: &Zone, view: &View) -> Vec<pb::NameServer> {
         return Vec::new();
     }
     let after = view.predict_name_servers(zone);
-    let removed = served_servers(view, &zone.name).iter().filter_map(|server| {
+    let removed = published_name_servers(view, &zone.name).iter().filter_map(|server| {
         let kept: Vec<&NameServer> = after.iter().filter(|one| one.name == server.name).collect();
         let mut gone = server.clone();
         gone.addresses.retain(|address| !kept.iter().any(|one| one.addresses.contains(address)));

@@ -45,7 +45,7 @@ pub(crate) fn context_path(options: &Options) -> Option<PathBuf> {
 }
 
 /// Whether the options name agents. An empty variable is an unset one.
-pub(crate) fn names_endpoints(options: &Options) -> bool {
+pub(crate) fn has_explicit_endpoints(options: &Options) -> bool {
     options.endpoint.iter().any(|member| !member.trim().is_empty())
 }
 
@@ -83,7 +83,7 @@ fn merge(options: &Options, context: ContextFile, now: Timestamp) -> Result<Conn
 
 /// Returns the agents' addresses from the options, or else those of the context.
 fn members(options: &Options, of_context: Vec<String>) -> Result<Vec<String>, Failure> {
-    let given = if names_endpoints(options) { options.endpoint.clone() } else { of_context };
+    let given = if has_explicit_endpoints(options) { options.endpoint.clone() } else { of_context };
     let mut members: Vec<String> = Vec::new();
     for member in given.iter().map(|member| member.trim()).filter(|member| !member.is_empty()) {
         check_address(member)?;

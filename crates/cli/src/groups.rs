@@ -188,11 +188,11 @@ pub(crate) fn in_all<T>(
     client: &Client,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
 ) -> impl Future<Output = Vec<(String, Result<T, Failure>)>> {
-    in_all_with_timeout(client, first_response_timeout, work)
+    query_all_with_timeout(client, first_response_timeout, work)
 }
 
 /// As [`in_all`], with another limit for the first response of a region group.
-pub(crate) async fn in_all_with_timeout<T>(
+pub(crate) async fn query_all_with_timeout<T>(
     client: &Client,
     limit: fn(&Client) -> Duration,
     work: impl AsyncFn(Client) -> Result<T, Failure>,

@@ -8,7 +8,7 @@ use holdfast_client::store::Store;
 use parking_lot::Mutex;
 
 use crate::client::Client;
-use crate::context::{context_path, names_endpoints};
+use crate::context::{context_path, has_explicit_endpoints};
 use crate::options::Options;
 use crate::output::note;
 
@@ -19,7 +19,7 @@ static RUNNING_REFRESHERS: Mutex<BTreeMap<Configuration, Refresher>> = Mutex::ne
 
 /// What the addresses in `--endpoint` mean. Those of a context are always seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Endpoints {
+pub(crate) enum EndpointMode {
     /// Only these agents are asked.
     Exact,
     /// The other members are discovered through them.
@@ -34,9 +34,9 @@ struct Configuration {
 }
 
 /// Has a new client follow the members, and keeps its certificate current.
-pub(crate) fn attach(client: Client, options: &Options, endpoints: Endpoints) -> Client {
-    let context = context_path(options).filter(|_| !names_endpoints(options));
-    let discovers = context.is_some() || endpoints == Endpoints::Seeds;
+pub(crate) fn attach(client: Client, options: &Options, endpoints: EndpointMode) -> Client {
+    let context = context_path(options).filter(|_| !has_explicit_endpoints(options));
+    let discovers = context.is_some() || endpoints == EndpointMode::Seeds;
     let mut files = [&context, &options.cert, &options.ca].into_iter().flatten();
     let file = files.find(|file| file.is_file()).cloned().or_else(|| context_path(options));
     let key = Configuration { file, endpoints: client.members(), discovers };

@@ -73,10 +73,10 @@ pub struct RestoreArgs {
     #[arg(long, value_name = "DIR", requires = "backups")]
     pub keys: Option<PathBuf>,
     /// Reason for the restore, recorded in the audit log.
-    #[arg(long, value_name = "TEXT", value_parser = restore_reason, requires = "backups")]
+    #[arg(long, value_name = "TEXT", value_parser = parse_restore_reason, requires = "backups")]
     pub reason: Option<String>,
     /// Pause automatic failover for this long after the restore.
-    #[arg(long, value_name = "DURATION", value_parser = restore_pause, requires = "backups")]
+    #[arg(long, value_name = "DURATION", value_parser = parse_restore_pause, requires = "backups")]
     pub pause: Option<Duration>,
     /// Restore even if the files lack the earliest audit records; the audit log then starts later.
     #[arg(long, requires = "backups")]
@@ -84,13 +84,13 @@ pub struct RestoreArgs {
 }
 
 /// The agent checks this and the reason too, but only after the host has been set up.
-fn restore_pause(text: &str) -> Result<Duration, String> {
+fn parse_restore_pause(text: &str) -> Result<Duration, String> {
     let pause = crate::humanize::parse_duration(text)?;
     check_pause_duration(pause)?;
     Ok(pause)
 }
 
-fn restore_reason(text: &str) -> Result<String, String> {
+fn parse_restore_reason(text: &str) -> Result<String, String> {
     if text.len() > LONGEST_REASON {
         return Err(format!("at most {LONGEST_REASON} bytes are allowed"));
     }

@@ -12,7 +12,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Output, Page};
-use crate::refreshers::{self, Endpoints};
+use crate::refreshers::{self, EndpointMode};
 
 /// What a command comes to.
 pub type Outcome = Result<Exit, Failure>;
@@ -57,21 +57,21 @@ impl Session {
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
-        self.connect(Endpoints::Exact)
+        self.connect(EndpointMode::Exact)
     }
 
     /// The same for a program that must outlive the agents in `--endpoint`.
     pub(crate) fn long_running_client(&self) -> Result<Client, Failure> {
-        self.connect(Endpoints::Seeds)
+        self.connect(EndpointMode::Seeds)
     }
 
     /// A client for a result that is about one agent, which must be one that the user has named.
-    pub(crate) fn client_of_named_agents(&self) -> Result<Client, Failure> {
+    pub(crate) fn client_for_named_agents(&self) -> Result<Client, Failure> {
         let client = self.client()?;
         client.among(|address| client.connection().members.iter().any(|one| one == address))
     }
 
-    fn connect(&self, endpoints: Endpoints) -> Result<Client, Failure> {
+    fn connect(&self, endpoints: EndpointMode) -> Result<Client, Failure> {
         let request_id =
             self.options.request_id.unwrap_or_else(|| RequestId(uuid::Uuid::new_v4().as_u128()));
         let client = match &self.shared {

@@ -66,7 +66,7 @@ impl CertificateReloader {
     }
 
     /// Refuses the certificates that this list covers, and no others.
-    pub(crate) fn enforce(&self, list: RevocationList) {
+    pub(crate) fn enforce_revocations(&self, list: RevocationList) {
         self.live.enforce(list);
     }
 

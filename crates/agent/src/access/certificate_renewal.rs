@@ -54,7 +54,7 @@ pub(crate) fn begin(
         loop {
             sleep(CHECK_EVERY).await;
             let material = tls.material();
-            if lacks_key && follow_rotation(&group, &material, &file).await {
+            if lacks_key && renew_after_ca_rotation(&group, &material, &file).await {
                 continue;
             }
             if attempted.elapsed() < pause {
@@ -72,7 +72,7 @@ pub(crate) fn begin(
 }
 
 /// Returns `true` if a voter with a newer CA has renewed the certificate.
-async fn follow_rotation(group: &Group, material: &TlsMaterial, file: &Path) -> bool {
+async fn renew_after_ca_rotation(group: &Group, material: &TlsMaterial, file: &Path) -> bool {
     let bundle = material.authorities();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
     let is_successor = |ca: &&CertificateFacts| {
@@ -86,7 +86,7 @@ async fn follow_rotation(group: &Group, material: &TlsMaterial, file: &Path) -> 
         if !trust.is_ok_and(|trust| trust.signer == successor.fingerprint.to_string()) {
             continue;
         }
-        match renew_at(&voter.api_address, material, file).await {
+        match request_renewal(&voter.api_address, material, file).await {
             Ok(()) => return true,
             Err(why) => tracing::warn!(voter = voter.name, why, "cannot move to the new CA"),
         }
@@ -98,7 +98,7 @@ async fn renew(group: &Group, material: &TlsMaterial, file: &Path) -> Result<(),
     let members = group.status().borrow().members.clone();
     let mut failures = Vec::new();
     for voter in members.iter().filter(|member| member.voter) {
-        match renew_at(&voter.api_address, material, file).await {
+        match request_renewal(&voter.api_address, material, file).await {
             Ok(()) => return Ok(()),
             Err(why) => failures.push(format!("{}: {why}", voter.name)),
         }
@@ -106,7 +106,7 @@ async fn renew(group: &Group, material: &TlsMaterial, file: &Path) -> Result<(),
     Err(format!("no voter signed the certificate ({})", failures.join("; ")))
 }
 
-async fn renew_at(address: &str, material: &TlsMaterial, file: &Path) -> Result<(), String> {
+async fn request_renewal(address: &str, material: &TlsMaterial, file: &Path) -> Result<(), String> {
     let response = ask(address, material, RenewCertificateRequest::default()).await?;
     store(response.certificate, material, file).await
 }

@@ -91,7 +91,7 @@ async fn follow(group: &Group, tls: &CertificateReloader) {
         let (view, relayed) = (views.borrow().clone(), group.relayed().borrow().clone());
         known.learn(&view);
         known.learn(&relayed);
-        tls.enforce(known.list());
+        tls.enforce_revocations(known.list());
         if known != stored {
             let (file, text) = (file_in(tls.data_dir()), known.text());
             let write = move || replace_files(&[(&file, &text, 0o600)]);

@@ -14,13 +14,13 @@ use tokio::time::sleep;
 
 use crate::config::AgentConfig;
 use crate::context::AgentContext;
-use crate::context::raft_config::{bootstrap, member_of};
+use crate::context::raft_config::{bootstrap_mode, member_of};
 use crate::context::readiness::HealthPart;
 
 const RETRY_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Clone)]
-struct Founder {
+struct ClusterFounder {
     group: Group,
     voters: Vec<Member>,
     /// The file that must exist, if one is required.
@@ -29,7 +29,7 @@ struct Founder {
 
 /// Starts the task `form` on the first voter of `cluster.members`.
 pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
-    let needs_permit = bootstrap(config) == Bootstrap::OnRequest;
+    let needs_permit = bootstrap_mode(config) == Bootstrap::OnRequest;
     let permit = needs_permit.then(|| config.node.data_dir.join(PERMIT_FILE));
     if agent.group.awaits_data() && permit.as_ref().is_none_or(|file| !file.exists()) {
         tracing::warn!("this agent has no cluster data and waits: {EMPTY_AGENT_ADVICE}");
@@ -38,8 +38,8 @@ pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
     let voters: Vec<Member> = voters.map(member_of).collect();
     let is_first = voters.first().is_some_and(|first| first.id == config.node.id);
     if is_first && config.founding.is_none() {
-        let founder = Founder { group: agent.group.clone(), voters, permit };
-        agent.tasks.run("form", founder, Founder::run);
+        let founder = ClusterFounder { group: agent.group.clone(), voters, permit };
+        agent.tasks.run("form", founder, ClusterFounder::run);
     }
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn readiness(group: &Group) -> Option<HealthPart> {
     })
 }
 
-impl Founder {
+impl ClusterFounder {
     async fn run(self) {
         while self.group.is_empty() && self.permit.as_ref().is_some_and(|file| !file.exists()) {
             sleep(RETRY_EVERY).await;
@@ -66,12 +66,12 @@ impl Founder {
             tracing::info!(%error, "the cluster is not formed yet");
             sleep(RETRY_EVERY).await;
         }
-        self.remove_permit().await;
+        self.remove_bootstrap_permit().await;
         std::future::pending().await
     }
 
     /// Waits for the first commit, so that a crash cannot lose both the log and the permit.
-    async fn remove_permit(&self) {
+    async fn remove_bootstrap_permit(&self) {
         let Some(file) = &self.permit else { return };
         let is_formed = self.group.view().wait_for(|view| !view.members.is_empty()).await.is_ok();
         if is_formed

@@ -29,7 +29,7 @@ pub struct NamedIssuer {
     pub console_client_secret: Option<PathBuf>,
 }
 
-// The keys of `RawPeople` are repeated, because `flatten` excludes `deny_unknown_fields`.
+// The keys of `RawPeopleIssuer` are repeated, because `flatten` excludes `deny_unknown_fields`.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct RawOidc {
@@ -45,14 +45,14 @@ pub(super) struct RawOidc {
     groups_claim: Option<String>,
     require: Option<Table>,
     #[serde(default)]
-    people: Vec<RawPeople>,
+    people: Vec<RawPeopleIssuer>,
     #[serde(default)]
-    workloads: Vec<RawWorkloads>,
+    workloads: Vec<RawWorkloadIssuer>,
 }
 
 #[derive(Debug, Default, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawPeople {
+struct RawPeopleIssuer {
     name: String,
     issuer: Option<String>,
     client_id: Option<String>,
@@ -71,7 +71,7 @@ struct RawPeople {
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct RawWorkloads {
+struct RawWorkloadIssuer {
     name: String,
     issuer: String,
     audience: String,
@@ -88,7 +88,9 @@ impl RawOidc {
     ) -> Result<(Option<IssuerConfig>, Vec<NamedIssuer>), Problem> {
         let mut named = Vec::new();
         for (index, raw) in self.people.into_iter().enumerate() {
-            named.push(raw.check_named(base).map_err(within(format!("oidc.people[{index}]")))?);
+            named.push(
+                raw.into_named_issuer(base).map_err(within(format!("oidc.people[{index}]")))?,
+            );
         }
         for (index, raw) in self.workloads.into_iter().enumerate() {
             let config = raw.check().map_err(within(format!("oidc.workloads[{index}]")))?;
@@ -100,7 +102,7 @@ impl RawOidc {
                 format!("at most {MAX_ISSUERS} named issuers are allowed"),
             ));
         }
-        let own = RawPeople {
+        let own = RawPeopleIssuer {
             issuer: self.issuer,
             client_id: self.client_id,
             client_secret: self.client_secret,
@@ -112,13 +114,13 @@ impl RawOidc {
             user_claim: self.user_claim,
             groups_claim: self.groups_claim,
             require: self.require,
-            ..RawPeople::default()
+            ..RawPeopleIssuer::default()
         };
-        let has_own = named.is_empty() || own != RawPeople::default();
+        let has_own = named.is_empty() || own != RawPeopleIssuer::default();
         let own = has_own.then(|| own.check(None)).transpose().map_err(within("oidc".into()))?;
         let all: Vec<&IssuerConfig> = own.iter().chain(named.iter().map(|it| &it.config)).collect();
         for (index, issuer) in all.iter().enumerate() {
-            all[..index].iter().try_for_each(|earlier| check_distinct(earlier, issuer))?;
+            all[..index].iter().try_for_each(|earlier| check_issuers_differ(earlier, issuer))?;
         }
         Ok((own, named))
     }
@@ -129,7 +131,7 @@ fn within(table: String) -> impl FnOnce(Problem) -> Problem {
     move |(key, why)| (format!("{table}.{key}"), why)
 }
 
-fn check_distinct(first: &IssuerConfig, second: &IssuerConfig) -> Result<(), Problem> {
+fn check_issuers_differ(first: &IssuerConfig, second: &IssuerConfig) -> Result<(), Problem> {
     let Challenge { name, issuer, client_id, .. } = &second.provider;
     let why = if first.provider.name == *name {
         format!("two issuers are named {:?}; rename one", name.as_deref().unwrap_or_default())
@@ -148,8 +150,8 @@ fn check_distinct(first: &IssuerConfig, second: &IssuerConfig) -> Result<(), Pro
     Err(problem("oidc", why))
 }
 
-impl RawPeople {
-    fn check_named(mut self, base: &Path) -> Result<NamedIssuer, Problem> {
+impl RawPeopleIssuer {
+    fn into_named_issuer(mut self, base: &Path) -> Result<NamedIssuer, Problem> {
         let name = issuer_name(&self.name)?;
         let id = self.console_client_id.take();
         let secret = self.console_client_secret.take();
@@ -176,7 +178,7 @@ impl RawPeople {
             name,
             issuer: issuer_url(self.issuer.ok_or_else(|| missing("issuer"))?)?,
             client_id: word("client_id", self.client_id.ok_or_else(|| missing("client_id"))?)?,
-            client_secret: self.client_secret.map(public_secret).transpose()?,
+            client_secret: self.client_secret.map(check_public_client_secret).transpose()?,
             redirect_uri: self.redirect_uri.map(redirect_uri).transpose()?,
             scopes: scopes.into_iter().map(|it| word("scopes", it)).collect::<Result<_, _>>()?,
             exact_scopes: self.exact_scopes.unwrap_or(false),
@@ -193,7 +195,7 @@ impl RawPeople {
     }
 }
 
-impl RawWorkloads {
+impl RawWorkloadIssuer {
     fn check(self) -> Result<IssuerConfig, Problem> {
         let require = required_claims(self.require)?;
         if require.0.keys().all(|claim| matches!(claim.as_str(), "iss" | "aud")) {
@@ -242,7 +244,7 @@ fn issuer_url(text: String) -> Result<String, Problem> {
 }
 
 /// A file is refused, because it would suggest that the secret stays on this host.
-fn public_secret(text: String) -> Result<String, Problem> {
+fn check_public_client_secret(text: String) -> Result<String, Problem> {
     if text.starts_with("file:") || !Challenge::is_valid_value(&text) {
         let why = "write the secret itself, without spaces; agents give it to anyone who starts \
                    a login, so it must be that of a desktop or device client";

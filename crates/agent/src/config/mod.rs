@@ -282,7 +282,7 @@ pub struct Probe {
 
 impl Probe {
     /// Returns the bounds of a scheduler.
-    pub(crate) fn scheduler(&self) -> SchedulerConfig {
+    pub(crate) fn scheduler_config(&self) -> SchedulerConfig {
         let Self { max_concurrency, per_host, max_targets, .. } = *self;
         SchedulerConfig { max_concurrency, per_host, max_targets }
     }

@@ -260,7 +260,7 @@ fn duration(key: &str, text: Option<&String>, default: Duration) -> Result<Durat
 
 impl Raw {
     pub(super) fn check(mut self, base: &Path) -> Result<AgentConfig, Problem> {
-        self.node.default_to_member(&self.cluster);
+        self.node.inherit_public_addresses(&self.cluster);
         let listen = self.listen.check()?;
         let calls = RawCalls {
             cert: self.tls.calls_cert.clone(),
@@ -349,7 +349,7 @@ fn require_loopback(listen: &Listen) -> Result<(), Problem> {
 
 impl RawNode {
     /// Agents that share one file have their public addresses in `cluster.members`.
-    fn default_to_member(&mut self, cluster: &RawCluster) {
+    fn inherit_public_addresses(&mut self, cluster: &RawCluster) {
         let own = cluster.members.iter().find(|member| member.name == self.name);
         if let Some(own) = own.filter(|_| self.public_addresses.is_empty()) {
             self.public_addresses.clone_from(&own.public_addresses);

@@ -28,7 +28,7 @@ pub(crate) fn listens(config: &AgentConfig) -> Option<ListenAddresses> {
 }
 
 /// How the agent gets its first state.
-pub(crate) fn bootstrap(config: &AgentConfig) -> Bootstrap {
+pub(crate) fn bootstrap_mode(config: &AgentConfig) -> Bootstrap {
     if config.founding.is_some() {
         Bootstrap::Static
     } else if config.from_init && config.cluster.members.len() <= 1 {
@@ -62,7 +62,7 @@ pub(crate) fn group_config(config: &AgentConfig, storage: Storage) -> GroupConfi
     group.may_vote = config.node.roles.voter;
     group.snapshot_every = config.raft.snapshot_every;
     group.opens_when_told = true;
-    group.bootstrap = bootstrap(config);
+    group.bootstrap = bootstrap_mode(config);
     // Members that lag by less than a fifth of the way to the next snapshot catch up from the log.
     group.keep_entries = config.raft.snapshot_every / 5;
     group.peers = config

@@ -28,7 +28,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::clients::ProviderClients;
-use self::clients::{Revision, Voters, resource_key};
+use self::clients::{ProviderRevision, VoterRelays, resource_key};
 use crate::context::peers::Peers;
 use crate::context::{AgentContext, leads};
 
@@ -42,7 +42,7 @@ pub(crate) struct Providers(watch::Sender<BTreeMap<ResourceName, Running>>);
 /// One reconciler, which ends when this is dropped.
 #[derive(Debug)]
 struct Running {
-    scope: Scope,
+    scope: ReconcilerScope,
     desired: watch::Sender<Desired>,
     status: watch::Receiver<Status>,
     relay: watch::Receiver<Option<AgentId>>,
@@ -52,9 +52,9 @@ struct Running {
 
 /// What a reconciler works on. A change restarts it.
 #[derive(Debug, Clone, PartialEq)]
-struct Scope {
+struct ReconcilerScope {
     term: u64,
-    revision: Revision,
+    revision: ProviderRevision,
     spec: DnsProvider,
     subzones: Vec<DnsName>,
 }
@@ -141,7 +141,7 @@ impl ProviderSync {
         let mut former = std::mem::take(running);
         for (name, spec) in DnsProvider::all(&view.resources) {
             let index = view.resources.get(&resource_key(name)).map_or(0, |state| state.revision);
-            let scope = Scope {
+            let scope = ReconcilerScope {
                 term,
                 revision: (name.clone(), index),
                 spec: spec.clone(),
@@ -152,7 +152,12 @@ impl ProviderSync {
         }
     }
 
-    fn start(&self, scope: Scope, tasks: &mut JoinSet<Infallible>, view: &View) -> Running {
+    fn start(
+        &self,
+        scope: ReconcilerScope,
+        tasks: &mut JoinSet<Infallible>,
+        view: &View,
+    ) -> Running {
         let mut first = Desired::default();
         beside_other_tasks(|| scope.follow(&mut first, view, false));
         let (desired, follows) = watch::channel(first);
@@ -165,7 +170,7 @@ impl ProviderSync {
     /// Reconciles one provider, and records its deliveries.
     async fn sync(
         self,
-        scope: Scope,
+        scope: ReconcilerScope,
         desired: watch::Receiver<Desired>,
         status: watch::Sender<Status>,
         route: watch::Sender<Option<AgentId>>,
@@ -196,13 +201,14 @@ impl ProviderSync {
 
     async fn reconcile(
         &self,
-        scope: &Scope,
+        scope: &ReconcilerScope,
         desired: watch::Receiver<Desired>,
         status: &watch::Sender<Status>,
         route: &watch::Sender<Option<AgentId>>,
     ) -> Result<Infallible, String> {
         let client = self.clients.get(&scope.revision).await?;
-        let voters = Voters { group: &self.group, peers: &self.peers, revision: &scope.revision };
+        let voters =
+            VoterRelays { group: &self.group, peers: &self.peers, revision: &scope.revision };
         let router = Router::new(&*client, &voters, route);
         router.reconcile(&scope.spec, &self.clients.config.cluster.id, desired, status).await
     }
@@ -213,7 +219,7 @@ fn alert_threshold(view: &View) -> Duration {
     if view.answers.logic_version < PROVIDER_DELIVERY { Status::ALERT_AFTER } else { OVERDUE_AFTER }
 }
 
-impl Scope {
+impl ReconcilerScope {
     /// Advances to a newer view, and returns `true` if that concerns the reconciler.
     fn follow(&self, desired: &mut Desired, view: &View, have_pauses_changed: bool) -> bool {
         let restored_at = view.restore_pause_start();

@@ -84,7 +84,7 @@ fn probe_runner(
 ) -> Arc<ProbeRunner> {
     Arc::new(ProbeRunner::new(
         config.node.name.clone(),
-        config.probe.scheduler(),
+        config.probe.scheduler_config(),
         seams.prober.clone(),
         seams.clock.clone(),
         outlook,

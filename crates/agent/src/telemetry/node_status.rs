@@ -207,7 +207,7 @@ impl AgentFacts {
     /// How long the probes of a service can wait for other probes.
     pub(crate) fn probe_delay(&self, service: &Service) -> ProbeDelay {
         let view = self.sources.group.view().borrow().clone();
-        self.probe_demand.delay(self.sources.config.probe.scheduler(), &view, service)
+        self.probe_demand.delay(self.sources.config.probe.scheduler_config(), &view, service)
     }
 
     /// What came of the questions to Prometheus.

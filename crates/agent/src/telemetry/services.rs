@@ -37,7 +37,7 @@ const SERVICE_GAUGES: [(&str, &str, Fill); 8] = [
         "1 if a DNS provider has the current answer",
         write_delivery_status,
     ),
-    ("holdfast_service_provider_ttl_seconds", "TTL at a DNS provider", provider_ttl),
+    ("holdfast_service_provider_ttl_seconds", "TTL at a DNS provider", write_provider_ttl),
 ];
 /// The gauges that `metrics.endpoints` asks for.
 const ENDPOINT_GAUGES: [(&str, &str, Fill); 2] = [
@@ -177,7 +177,7 @@ fn write_delivery_status(series: &mut Series<'_>, status: &ServiceStatus, _: &Vi
     }
 }
 
-fn provider_ttl(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
+fn write_provider_ttl(series: &mut Series<'_>, status: &ServiceStatus, _: &View) {
     for it in status.deliveries.iter().filter(|it| !it.accepted.is_empty()) {
         series.add(format_args!(",provider=\"{}\"", it.provider), it.ttl.as_secs());
     }

@@ -73,7 +73,7 @@ impl AccessService for Grants {
         request: Request<pb::ListAccessRequest>,
     ) -> Result<Response<pb::ListAccessResponse>, Status> {
         let call = self.0.call(request)?;
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         let entries = view.elevations.requests.values().map(|one| self.entry(&view, one)).collect();
         let index = view.answers.index;
         Ok(at(index, pb::ListAccessResponse { entries, lockdown: lockdown(&view), index }))

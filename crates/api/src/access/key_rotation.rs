@@ -32,7 +32,7 @@ impl SecretService for Rotation {
         request: Request<pb::GetSealingRequest>,
     ) -> Result<Response<pb::GetSealingResponse>, Status> {
         let call = self.0.call(request)?;
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         if view.answers.logic_version < SEALING_KEY_ROTATION {
             let why = "agents report their sealing keys only once all of them run a version that \
                  supports key rotation";

@@ -43,7 +43,7 @@ pub(super) async fn renew(
     let authority = authority(context)?;
     let view = context.read(within).await?;
     let members = context.deps.agreement.overview().members;
-    if !has_host(&subject, members.iter().map(|member| member.name.as_str())) {
+    if !is_host_a_member(&subject, members.iter().map(|member| member.name.as_str())) {
         return Err(renewal_refusal(format!("the host of {} is not a member", shown.holder)));
     }
     if view.credentials.revocation_list().covers(shown.id())
@@ -65,7 +65,7 @@ pub(super) async fn renew(
     }
     let material = context.tls.as_ref().and_then(ServerTls::material);
     let bundle = material.as_ref().map(|material| material.authorities()).unwrap_or_default();
-    let terms = client_terms(&shown, &authority, bundle, now)?;
+    let terms = client_certificate_terms(&shown, &authority, bundle, now)?;
     authority.certify_with_terms(&subject, &shown.public_key, now, terms).map_err(renewal_refusal)
 }
 
@@ -87,7 +87,7 @@ fn renewal_refusal(why: impl ToString) -> Refusal {
 }
 
 /// Whether the host of an agent or operator is among the members. A workload needs none.
-fn has_host<'a>(subject: &Subject, mut members: impl Iterator<Item = &'a str>) -> bool {
+fn is_host_a_member<'a>(subject: &Subject, mut members: impl Iterator<Item = &'a str>) -> bool {
     match subject.role {
         CertificateRole::Agent => members.any(|name| name == subject.name),
         CertificateRole::User => members.any(|name| operator_name(name) == subject.name),
@@ -96,7 +96,7 @@ fn has_host<'a>(subject: &Subject, mut members: impl Iterator<Item = &'a str>) -
 }
 
 /// Returns the terms of a client's next certificate. Errors: this CA must not sign one now.
-fn client_terms(
+fn client_certificate_terms(
     shown: &CertificateFacts,
     authority: &Authority,
     bundle: &[CertificateFacts],
@@ -167,7 +167,7 @@ mod tests {
             ("the CA expires", issued(&old, 200), &old, 90, None),
             ("cut short", issued(&old, 200), &new, 90, Some(365)),
         ] {
-            let terms = client_terms(&shown, signing, &bundle, day(today)).ok();
+            let terms = client_certificate_terms(&shown, signing, &bundle, day(today)).ok();
             assert_eq!(terms, days.map(|days| Terms::days(days).unwrap()), "{case}");
         }
     }
@@ -175,11 +175,11 @@ mod tests {
     #[test]
     fn an_operator_renews_only_while_its_host_is_a_member() {
         let operator = subject(CertificateRole::User, "operator@ns1");
-        assert!(has_host(&operator, ["ns1", "ns2"].into_iter()));
-        assert!(!has_host(&operator, ["ns10", "ns2"].into_iter()));
+        assert!(is_host_a_member(&operator, ["ns1", "ns2"].into_iter()));
+        assert!(!is_host_a_member(&operator, ["ns10", "ns2"].into_iter()));
         let long = "n".repeat(63);
         let operator = subject(CertificateRole::User, &operator_name(&long));
         assert_eq!(operator.name.len(), 64);
-        assert!(has_host(&operator, [long.as_str()].into_iter()));
+        assert!(is_host_a_member(&operator, [long.as_str()].into_iter()));
     }
 }

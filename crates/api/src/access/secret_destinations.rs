@@ -44,7 +44,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     let result = match view.rights.require(actor, &Ask::to_declare("service", &declared.id)) {
-        Ok(_) => check_against(&view, &context.deps.sealer, actor, declared),
+        Ok(_) => check_destinations_in_view(&view, &context.deps.sealer, actor, declared),
         Err(denied) => Err(denied.into()),
     };
     if let Err(refusal) = &result {
@@ -53,7 +53,7 @@ pub(crate) async fn check(
     result
 }
 
-fn check_against(
+fn check_destinations_in_view(
     view: &View,
     sealer: &Sealer,
     actor: &Actor,
@@ -69,7 +69,7 @@ fn check_against(
     }
     let merged = stored.map(|stored| with_leased(declared, &stored.spec, &stored.leased));
     let service = merged.as_deref().unwrap_or(declared);
-    let past = PastUse::new(sealer, &declared.id, stored.map(|it| &*it.spec), revisions);
+    let past = SecretUsageHistory::new(sealer, &declared.id, stored.map(|it| &*it.spec), revisions);
     for check in &service.checks {
         let wanted = service.destinations(check);
         let mut checked = BTreeSet::new();
@@ -105,7 +105,7 @@ fn check_against(
 }
 
 /// How a service and its revisions use secrets.
-struct PastUse<'a> {
+struct SecretUsageHistory<'a> {
     sealer: &'a Sealer,
     context: String,
     /// The secrets as they are stored.
@@ -116,7 +116,7 @@ struct PastUse<'a> {
     known_since: Vec<u64>,
 }
 
-impl<'a> PastUse<'a> {
+impl<'a> SecretUsageHistory<'a> {
     fn new(
         sealer: &'a Sealer,
         id: &ServiceId,
@@ -128,7 +128,7 @@ impl<'a> PastUse<'a> {
             context: check_context(id),
             texts: BTreeSet::new(),
             senders: BTreeMap::new(),
-            known_since: known_since(revisions),
+            known_since: revisions_with_known_history(revisions),
         };
         let earlier = revisions.iter().filter_map(|revision| match &revision.declared {
             Some(Declaration::Service(service)) => Some(&**service),
@@ -169,7 +169,7 @@ impl<'a> PastUse<'a> {
     }
 }
 
-fn known_since(revisions: &[Revision]) -> Vec<u64> {
+fn revisions_with_known_history(revisions: &[Revision]) -> Vec<u64> {
     let mut known = Vec::new();
     for (age, revision) in revisions.iter().rev().enumerate() {
         known.push(revision.revision);

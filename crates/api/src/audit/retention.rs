@@ -92,7 +92,7 @@ impl RetentionService for Handler {
         let call = self.0.call(request)?;
         let rules = call.body.rules.iter().copied().map(KeepRule::from_proto);
         let rules = rules.collect::<Result<Vec<_>, _>>().map_err(Refusal::from)?;
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         let (mut retention, now) =
             (Retention::clone(&view.retention), self.0.deps.agreement.time());
         retention.adopt(&rules);

@@ -47,7 +47,7 @@ impl BackupService for Backups {
         let mut order = order(&call.body)?;
         let patience = if call.body.without_quorum { BRIEFLY } else { CONFIRMED_WITHIN };
         let patience = patience + self.0.deps.agreement.leeway();
-        match self.0.confirmed(call.within.min(patience)).await {
+        match self.0.linearizable_view(call.within.min(patience)).await {
             Ok(_) => order.confirmed = true,
             Err(_) if call.body.without_quorum => {}
             Err(refusal) => return Err(refusal.into()),

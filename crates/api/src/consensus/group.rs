@@ -30,7 +30,7 @@ use crate::consensus::{
     NewMember,
 };
 
-async fn read_within(
+async fn read_with_timeout(
     group: &Group,
     within: Duration,
     read: impl Future<Output = Result<u64, ReadError>>,
@@ -56,7 +56,7 @@ impl Consensus for Group {
     }
 
     async fn read_index(&self, within: Duration) -> Result<u64, AgreementError> {
-        read_within(self, within, Self::read_index(self)).await
+        read_with_timeout(self, within, Self::read_index(self)).await
     }
 
     async fn read_for_lease(
@@ -64,7 +64,7 @@ impl Consensus for Group {
         holder: LeaseHolder,
         within: Duration,
     ) -> Result<u64, AgreementError> {
-        read_within(self, within, Self::read_for_lease(self, holder)).await
+        read_with_timeout(self, within, Self::read_for_lease(self, holder)).await
     }
 
     fn view(&self) -> watch::Receiver<Arc<View>> {

@@ -10,7 +10,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::explain_service_server::ExplainService;
 use tonic::{Request, Response, Status};
 
-use crate::recovery::recovery_time::site_outage;
+use crate::recovery::recovery_time::site_outage_delays;
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
@@ -82,7 +82,7 @@ impl ExplainService for Explain {
         }
         if let Some(status) = view.services.get(&id) {
             let times = self.0.deps.facts.group_times();
-            let outage = site_outage(&self.0, &view, &status.spec);
+            let outage = site_outage_delays(&self.0, &view, &status.spec);
             reason.children.push(predicted_outage_recovery(&view, status, times, outage, now));
             reason.children.extend(holdfast_state::analysis::explain::by_region(status));
         }

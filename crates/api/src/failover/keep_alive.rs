@@ -48,9 +48,9 @@ pub(super) async fn keep_alive(
     let mut view = context.latest();
     if find_lease(&view, actor, &id, &endpoint).is_err() {
         // This agent may not have applied the registration yet.
-        view = context.confirmed(call.within).await?;
+        view = context.linearizable_view(call.within).await?;
     }
-    require_report(context, &view, actor, &id, "KeepAlive")?;
+    require_report_permission(context, &view, actor, &id, "KeepAlive")?;
     let (status, lease_id) = find_lease(&view, actor, &id, &endpoint)?;
     // The heartbeat goes first, so that a slow log cannot make it late.
     report_health(context, &status.spec, &endpoint, call.body.unhealthy).await?;
@@ -71,7 +71,7 @@ pub(super) async fn keep_alive(
 }
 
 /// Checks the permission `report` before a handler reveals anything about a service.
-pub(super) fn require_report(
+pub(super) fn require_report_permission(
     context: &Context,
     view: &View,
     actor: &Actor,

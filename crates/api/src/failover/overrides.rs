@@ -112,7 +112,7 @@ pub(crate) fn answer(answers: &NameAnswers) -> pb::NameAnswer {
     pb::NameAnswer { records: AnswerChange::ways(answers), ttl_ms }
 }
 
-pub(super) fn answer_change(change: &AnswerChange) -> pb::AnswerChange {
+pub(super) fn encode_answer_change(change: &AnswerChange) -> pb::AnswerChange {
     pb::AnswerChange {
         name: change.name.to_string(),
         now: Some(answer(&change.now)),
@@ -326,7 +326,7 @@ impl OverrideService for Overrides {
         let (index, group) = (view.answers.index, view.answers.group.0);
         call.caller.check_service(&service)?;
         let changes = self.0.deps.agreement.preview_order(&service, &order, lasting);
-        let changes = changes.map_err(Refusal::from)?.iter().map(answer_change).collect();
+        let changes = changes.map_err(Refusal::from)?.iter().map(encode_answer_change).collect();
         let (overriding, now) = (rule_names(&call.body.override_rules)?, self.0.deps.clock.now());
         check_order_rules(&view, (&service, &order), &overriding, now).map_err(Refusal::from)?;
         Ok(at(index, pb::PreviewOverrideResponse { changes, index, group }))

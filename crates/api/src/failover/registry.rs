@@ -26,7 +26,7 @@ use crate::access::{check_secrets, secret_destinations};
 use crate::audit::attester::service_has_secret;
 use crate::consensus::freshen;
 use crate::recovery::recovery_time;
-use crate::regions::relay::{Relay, explain_silence};
+use crate::regions::relay::{Relay, explain_missing_response};
 use crate::resources::provider_warnings::{self, lacks_provider};
 use crate::resources::validating_hooks::{self, ProposedChange};
 use crate::resources::{lints, share_warnings};
@@ -83,7 +83,7 @@ impl Registry {
         let validate_only = std::mem::take(&mut call.body.validate_only);
         let message = message_hash(&call.body);
         let service = declared(call.body.service.take())?;
-        let service = self.prepare(&call, service).await?;
+        let service = self.validate_and_seal_service(&call, service).await?;
         let before = match validate_only {
             true => self.0.dry_run_view(call.session, call.within).await?,
             false => self.0.latest(),
@@ -123,7 +123,7 @@ impl Registry {
             recovery_shortfall: recovery_time::arithmetic(&self.0, service),
             provider_warnings,
             lacks_provider: lacks_provider(view, service),
-            warnings: lints::unsafe_omissions(service),
+            warnings: lints::zero_value_warnings(service),
             ..Default::default()
         }
     }
@@ -142,7 +142,7 @@ impl Registry {
     }
 
     /// Validates the service of a request, and seals its secrets.
-    async fn prepare(
+    async fn validate_and_seal_service(
         &self,
         call: &Call<pb::ApplyServiceRequest>,
         service: Service,
@@ -497,7 +497,7 @@ impl RegistryService for Registry {
         if let Some((relay, about)) = relay {
             let request = relayed_registration(&relay, &call, &about)?;
             let mut owner = RegistryServiceClient::new(relay.channel);
-            return owner.register(request).await.map_err(explain_silence);
+            return owner.register(request).await.map_err(explain_missing_response);
         }
         self_registration::register(self, &call).await
     }
@@ -511,7 +511,7 @@ impl RegistryService for Registry {
         if let Some((relay, about)) = relay {
             let request = relay.request(&call, ABOUT_METADATA, &about);
             let mut owner = RegistryServiceClient::new(relay.channel);
-            return owner.keep_alive(request).await.map_err(explain_silence);
+            return owner.keep_alive(request).await.map_err(explain_missing_response);
         }
         keep_alive::keep_alive(self, &call).await
     }
@@ -525,7 +525,7 @@ impl RegistryService for Registry {
         if let Some((relay, about)) = relay {
             let request = relay.request(&call, ABOUT_METADATA, &about);
             let mut owner = RegistryServiceClient::new(relay.channel);
-            return owner.deregister(request).await.map_err(explain_silence);
+            return owner.deregister(request).await.map_err(explain_missing_response);
         }
         self_registration::deregister(self, &call).await
     }

@@ -19,7 +19,8 @@ use tonic::{Response, Status};
 use uuid::Uuid;
 
 use super::keep_alive::{
-    DEFAULT_TTL, LEASE_FACTOR, interval_ms, report_health, require_heartbeat_check, require_report,
+    DEFAULT_TTL, LEASE_FACTOR, interval_ms, report_health, require_heartbeat_check,
+    require_report_permission,
 };
 use super::registry::Registry;
 use crate::access::secret_destinations::service_revisions;
@@ -192,7 +193,7 @@ pub(super) async fn register(
     let wanted = Registration::read(&call.body)?;
     let request_id = request_id(&call.body.request_id)?;
     let view = context.agreed(call.within).await?;
-    require_report(context, &view, actor, &wanted.service, "Register")?;
+    require_report_permission(context, &view, actor, &wanted.service, "Register")?;
     let stored = view.services.get(&wanted.service);
     let spec = match stored {
         Some(status) => status.spec.clone(),
@@ -269,7 +270,7 @@ pub(super) async fn deregister(
     let endpoint: EndpointName = named("endpoint", &call.body.endpoint)?;
     let request_id = request_id(&call.body.request_id)?;
     let view = context.agreed(call.within).await?;
-    require_report(context, &view, actor, &service, "Deregister")?;
+    require_report_permission(context, &view, actor, &service, "Deregister")?;
     let status = view.services.get(&service).filter(|it| it.spec.endpoint(&endpoint).is_some());
     let Some(status) = status else {
         let index = view.answers.index;

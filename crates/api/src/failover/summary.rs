@@ -21,11 +21,15 @@ pub(super) fn encode_brief_summary(summary: &ServiceSummary<'_>) -> pb::ServiceS
         serving_pools: names(&summary.serving_pools),
         away_from: summary.away_from.map(ToString::to_string),
         last_move: None,
-        deliveries: summary.deliveries.iter().map(delivery).collect(),
-        overrides: summary.overrides.iter().map(|it| with_state(it, brief_record)).collect(),
+        deliveries: summary.deliveries.iter().map(encode_delivery).collect(),
+        overrides: summary
+            .overrides
+            .iter()
+            .map(|it| encode_override_summary(it, brief_override_record))
+            .collect(),
         failover: Some(pb::FailoverReadiness {
             ready: obstacles.is_empty(),
-            obstacles: obstacles.iter().map(|it| obstacle(it).into()).collect(),
+            obstacles: obstacles.iter().map(|it| encode_failover_obstacle(it).into()).collect(),
             ..Default::default()
         }),
     }
@@ -43,14 +47,14 @@ pub(super) fn encode_full_summary(
         at_ms: status.selected_at.0,
         cause: last.cause.to_proto(),
         former_pool: last.from.as_ref().map(ToString::to_string),
-        by: last.by.as_ref().map(full_record),
+        by: last.by.as_ref().map(full_override_record),
         ended: last.has_ended,
         text: describe_move(last),
     });
     let overrides = summary.overrides.iter().map(|it| pb::OverrideSummary {
         text: it.describe(view, &status.spec, now),
         end_command: it.end_command(view, &status.spec.id),
-        ..with_state(it, full_record)
+        ..encode_override_summary(it, full_override_record)
     });
     let failover = brief.failover.map(|failover| pb::FailoverReadiness {
         standbys: names(&summary.failover.standbys),
@@ -60,12 +64,12 @@ pub(super) fn encode_full_summary(
     let deliveries = summary
         .deliveries
         .iter()
-        .map(|it| pb::DeliverySummary { text: it.describe(view), ..delivery(it) })
+        .map(|it| pb::DeliverySummary { text: it.describe(view), ..encode_delivery(it) })
         .collect();
     pb::ServiceSummary { last_move, overrides: overrides.collect(), failover, deliveries, ..brief }
 }
 
-fn delivery(summary: &DeliverySummary<'_>) -> pb::DeliverySummary {
+fn encode_delivery(summary: &DeliverySummary<'_>) -> pb::DeliverySummary {
     pb::DeliverySummary {
         provider: summary.delivery.provider.to_string(),
         delivered: summary.delivery.is_delivered(),
@@ -99,7 +103,7 @@ fn names(all: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
     all.into_iter().map(|name| name.to_string()).collect()
 }
 
-fn with_state(
+fn encode_override_summary(
     summary: &OverrideSummary,
     convert: fn(&Intent) -> pb::OverrideRecord,
 ) -> pb::OverrideSummary {
@@ -119,20 +123,20 @@ fn with_state(
     message
 }
 
-fn full_record(record: &Intent) -> pb::OverrideRecord {
+fn full_override_record(record: &Intent) -> pb::OverrideRecord {
     pb::OverrideRecord {
         actor: record.actor.clone(),
         reason: record.reason.clone(),
-        ..brief_record(record)
+        ..brief_override_record(record)
     }
 }
 
-fn brief_record(record: &Intent) -> pb::OverrideRecord {
+fn brief_override_record(record: &Intent) -> pb::OverrideRecord {
     let (source, name) = source(&record.owner);
     let mut message = pb::OverrideRecord {
         source: source.into(),
         name,
-        effect: effect(record.effect).into(),
+        effect: encode_effect(record.effect).into(),
         started_at_ms: record.start.0,
         expires_at_ms: record.expiry.map(|expiry| expiry.0),
         ..Default::default()
@@ -168,7 +172,7 @@ fn source(owner: &IntentOwner) -> (pb::OverrideSource, String) {
     }
 }
 
-fn effect(effect: IntentEffect) -> pb::OverrideEffect {
+fn encode_effect(effect: IntentEffect) -> pb::OverrideEffect {
     use pb::OverrideEffect as Effect;
     match effect {
         IntentEffect::Pin => Effect::Pin,
@@ -183,7 +187,7 @@ fn effect(effect: IntentEffect) -> pb::OverrideEffect {
     }
 }
 
-fn obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle {
+fn encode_failover_obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle {
     use pb::FailoverObstacle as Message;
     match obstacle {
         FailoverObstacle::NoQuorum => Message::NoQuorum,

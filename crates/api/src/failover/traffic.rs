@@ -17,17 +17,17 @@ use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 
-use super::overrides::{answer_change, lasting, optional, rule_names};
+use super::overrides::{encode_answer_change, lasting, optional, rule_names};
 use super::registry::inside;
 use crate::consensus::{AgreementError, AgreementErrorKind, freshen};
-use crate::regions::relay::{Relay, explain_silence};
+use crate::regions::relay::{Relay, explain_missing_response};
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
 use crate::server::services::service_id;
 
 /// A validated request.
-struct Move {
+struct ValidatedMove {
     service: ServiceId,
     goal: TrafficGoal,
     lasting: Option<Duration>,
@@ -37,7 +37,7 @@ struct Move {
     overriding: Vec<ResourceName>,
 }
 
-impl Move {
+impl ValidatedMove {
     fn read(call: &Call<pb::MoveTrafficRequest>) -> Result<Self, Refusal> {
         let body = &call.body;
         let goal = body.goal.clone().filter(|it| it.goal.is_some()).ok_or_else(|| {
@@ -106,11 +106,12 @@ pub(super) async fn move_traffic(
 ) -> Result<Response<pb::MoveTrafficResponse>, Status> {
     let relay = Relay::of(context, &request);
     let call = Call::of(request)?;
-    let wanted = Move::read(&call).map_err(|it| it.with("request_id", &call.body.request_id))?;
+    let wanted =
+        ValidatedMove::read(&call).map_err(|it| it.with("request_id", &call.body.request_id))?;
     if let Some(relay) = relay {
         let request = relay.request(&call, ABOUT_METADATA, &format!("service/{}", wanted.service));
         let mut owner = OverrideServiceClient::new(relay.channel);
-        return owner.move_traffic(request).await.map_err(explain_silence);
+        return owner.move_traffic(request).await.map_err(explain_missing_response);
     }
     let response = if call.body.dry_run {
         dry_run(context, &call, &wanted).await?
@@ -123,7 +124,7 @@ pub(super) async fn move_traffic(
 async fn dry_run(
     context: &Context,
     call: &Call<pb::MoveTrafficRequest>,
-    wanted: &Move,
+    wanted: &ValidatedMove,
 ) -> Result<pb::MoveTrafficResponse, Refusal> {
     call.caller.check_service(&wanted.service)?;
     let view = context.read(call.within).await?;
@@ -148,7 +149,7 @@ async fn dry_run(
         changed,
         goal: Some(wanted.goal_to_confirm(context, &preview).to_proto()),
         created,
-        effects: Some(effects(&preview)),
+        effects: Some(encode_effects(&preview)),
         selection: Some(preview.selection.to_proto()),
     })
 }
@@ -156,7 +157,7 @@ async fn dry_run(
 async fn commit(
     context: &Context,
     mut call: Call<pb::MoveTrafficRequest>,
-    wanted: &Move,
+    wanted: &ValidatedMove,
 ) -> Result<pb::MoveTrafficResponse, Status> {
     let began = Instant::now();
     freshen(&*context.deps.agreement, call.within).await;
@@ -184,7 +185,7 @@ async fn commit(
         changed,
         goal: Some(wanted.goal.to_proto()),
         created: created.map(Convert::to_proto),
-        effects: preview.as_ref().map(effects),
+        effects: preview.as_ref().map(encode_effects),
         selection: service.map(|service| service.selection.to_proto()),
     })
 }
@@ -201,7 +202,7 @@ fn check_version(context: &Context, view: &View) -> Result<(), Refusal> {
     Err(refusal.or("use the holdfast command or SetOverride until then"))
 }
 
-fn effects(preview: &TrafficPreview) -> pb::TrafficEffects {
+fn encode_effects(preview: &TrafficPreview) -> pb::TrafficEffects {
     let edits = &preview.edits;
     pb::TrafficEffects {
         target: edits.target.as_ref().map(ToString::to_string),
@@ -210,6 +211,6 @@ fn effects(preview: &TrafficPreview) -> pb::TrafficEffects {
         ended_plan: edits.ended_plan.as_ref().map(ToString::to_string),
         skips_delays: edits.skips_delays,
         switchover: edits.switchover.as_ref().map(ToString::to_string),
-        answers: preview.answers.iter().map(answer_change).collect(),
+        answers: preview.answers.iter().map(encode_answer_change).collect(),
     }
 }

@@ -212,7 +212,7 @@ impl AuthorizationService for Leases {
         let asker = LeaseRequester::named(&call.body.service, &call.body.endpoint)?;
         call.caller.check_service(&asker.service)?;
         // An agent that is cut off would stay silent, so it sends the client on.
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         asker.lease(&view)?;
         let watching = Watching {
             context: self.0.clone(),

@@ -22,7 +22,7 @@ use crate::server::services::named;
 pub(crate) struct Hooks(pub(crate) Context);
 
 impl HookService for Hooks {
-    type WatchGuardCallsStream = guard_calls::Changes;
+    type WatchGuardCallsStream = guard_calls::GuardCallStream;
 
     async fn watch_guard_calls(
         &self,

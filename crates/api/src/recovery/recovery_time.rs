@@ -16,16 +16,16 @@ fn missed(context: &Context, view: &View, service: &Service) -> Option<Shortfall
 }
 
 /// Returns what a site outage adds to the recovery of a service.
-pub(crate) fn site_outage(context: &Context, view: &View, service: &Service) -> SiteOutage {
+pub(crate) fn site_outage_delays(context: &Context, view: &View, service: &Service) -> SiteOutage {
     let facts = &context.deps.facts;
     let takeover = view.settings.warm_up.max(facts.silent_after());
     SiteOutage { probes: facts.probe_delay(service), takeover }
 }
 
 /// This depends on other services and on the agent's configuration, so it is never a reason to refuse.
-fn missed_at_probe_limit(context: &Context, view: &View, service: &Service) -> Option<Shortfall> {
+fn probe_limit_shortfall(context: &Context, view: &View, service: &Service) -> Option<Shortfall> {
     service.context.objectives.rto?;
-    let outage = site_outage(context, view, service);
+    let outage = site_outage_delays(context, view, service);
     outage.probes.limit?;
     outage.shortfall(service, view.settings.ttl_floor, context.deps.facts.group_times())
 }
@@ -34,7 +34,7 @@ fn missed_at_probe_limit(context: &Context, view: &View, service: &Service) -> O
 pub(crate) fn arithmetic(context: &Context, service: &Service) -> String {
     let view = context.latest();
     let missed = missed(context, &view, service);
-    let missed = missed.or_else(|| missed_at_probe_limit(context, &view, service));
+    let missed = missed.or_else(|| probe_limit_shortfall(context, &view, service));
     missed.map(|missed| missed.to_string()).unwrap_or_default()
 }
 

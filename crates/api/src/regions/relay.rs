@@ -56,7 +56,7 @@ impl Relay {
 }
 
 /// Turns a timeout or a broken connection into an error that says how to retry.
-pub(crate) fn explain_silence(status: Status) -> Status {
+pub(crate) fn explain_missing_response(status: Status) -> Status {
     if !matches!(status.code(), Code::Cancelled | Code::DeadlineExceeded | Code::Unknown) {
         return status;
     }

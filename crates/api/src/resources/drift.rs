@@ -53,7 +53,7 @@ impl DriftService for Drifts {
         request: Request<pb::ListDriftRequest>,
     ) -> Result<Response<pb::ListDriftResponse>, Status> {
         let call = self.0.call(request)?;
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         let own = call.caller.declarations_in(view.clone()).await;
         let is_visible = |name: &String| {
             own.revisions.contains_key(name)

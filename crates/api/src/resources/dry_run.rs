@@ -78,7 +78,7 @@ struct Session {
 }
 
 impl Session {
-    fn rehearse(&mut self, entry: &Entry) -> Result<bool, Rejection> {
+    fn simulate_entry(&mut self, entry: &Entry) -> Result<bool, Rejection> {
         if entry.request_id.is_some_and(|id| self.changes.contains(&id)) {
             return self.state.may(&entry.actor, &entry.command).map(|_| true);
         }
@@ -92,7 +92,7 @@ impl Session {
 }
 
 /// The refusal after which a client starts its validation over.
-pub(crate) fn expired(why: &str) -> Refusal {
+pub(crate) fn session_expired_error(why: &str) -> Refusal {
     let message = format!("the validation was interrupted, because {why}");
     Refusal::new(Code::Aborted, "DRY_RUN_EXPIRED", message, "apply the batch again")
 }
@@ -155,7 +155,7 @@ impl Sessions {
                 session.state.rehearse_inherited_resource(entry, resource);
                 Ok(false)
             }
-            _ => session.rehearse(entry),
+            _ => session.simulate_entry(entry),
         };
         session.used_at = Instant::now();
         self.open.push_back(session);
@@ -164,7 +164,7 @@ impl Sessions {
 }
 
 /// Closes idle sessions until none is open.
-async fn sweep(shared: Arc<Mutex<Sessions>>) {
+async fn close_idle_sessions(shared: Arc<Mutex<Sessions>>) {
     loop {
         let mut sessions = shared.lock().await;
         let Some(due) = sessions.open.front().map(|oldest| oldest.used_at + IDLE_TIME) else {
@@ -287,15 +287,16 @@ impl Context {
                 let at = self.deps.agreement.time();
                 let request_id = request_id(id).ok();
                 let digest = self.request_digest(call, written, &command);
-                self.in_session(
+                self.execute_in_session(
                     session,
                     Entry { at, request_id, digest, actor: actor.clone(), command },
                 )
                 .await
             }
         };
-        let result =
-            result.ok_or_else(|| expired("it timed out, or too many validations were running"))?;
+        let result = result.ok_or_else(|| {
+            session_expired_error("it timed out, or too many validations were running")
+        })?;
         if call.session.is_some_and(|session| session.precedes_write) {
             // The log never sees this attempt, so it cannot record the refusal itself.
             if let Err(why @ (Rejection::Frozen { .. } | Rejection::Unsafe { .. })) = &result {
@@ -320,7 +321,7 @@ impl Context {
         Err(self.unavailable(AgreementError { kind: AgreementErrorKind::Gated, message }))
     }
 
-    async fn in_session(
+    async fn execute_in_session(
         &self,
         session: SessionRef,
         entry: Entry,
@@ -330,7 +331,7 @@ impl Context {
             .unwrap_or(0);
         let mut sessions = Arc::clone(&self.dry_runs).lock_owned().await;
         if !std::mem::replace(&mut sessions.has_sweeper, true) {
-            tokio::spawn(sweep(Arc::clone(&self.dry_runs)));
+            tokio::spawn(close_idle_sessions(Arc::clone(&self.dry_runs)));
         }
         let group = Arc::clone(&self.deps.agreement);
         let mut execute = move || sessions.execute(session, &entry, &*group);

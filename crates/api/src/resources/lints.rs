@@ -24,7 +24,7 @@ pub(crate) fn admit_service(context: &Context, service: Service) -> Result<Servi
             &service.id,
             &recovery_time::arithmetic(context, &service),
         ));
-        refuse(&warnings)?;
+        reject_warnings(&warnings)?;
     }
     Ok(service)
 }
@@ -33,7 +33,7 @@ pub(crate) fn admit_zone(context: &Context, zone: Zone) -> Result<Zone, Refusal>
     let view = context.latest();
     let stored = view.zones.get(&zone.name);
     if view.settings.strict_admission && stored.is_none_or(|stored| *stored.0 != zone) {
-        refuse(&lints::of_zone(&zone))?;
+        reject_warnings(&lints::of_zone(&zone))?;
     }
     Ok(zone)
 }
@@ -46,12 +46,12 @@ pub(crate) fn admit_resource(context: &Context, resource: Resource) -> Result<Re
         && resource.spec.kind() != ResourceKind::Silence
         && stored.is_none_or(|stored| stored.spec != resource.spec)
     {
-        refuse(&lints::of_resource(&resource))?;
+        reject_warnings(&lints::of_resource(&resource))?;
     }
     Ok(resource)
 }
 
-fn refuse(warnings: &[String]) -> Result<(), Refusal> {
+fn reject_warnings(warnings: &[String]) -> Result<(), Refusal> {
     if warnings.is_empty() {
         return Ok(());
     }
@@ -65,7 +65,7 @@ fn refuse(warnings: &[String]) -> Result<(), Refusal> {
 }
 
 /// Warns of unsafe zero values, which protobuf cannot distinguish from omitted fields.
-pub(crate) fn unsafe_omissions(service: &Service) -> Vec<String> {
+pub(crate) fn zero_value_warnings(service: &Service) -> Vec<String> {
     let mut found = Vec::new();
     for check in &service.checks {
         let requests = check.kind.http_requests();

@@ -95,7 +95,7 @@ async fn start(
     let turn = timeout(call.within / 2, context.batches.take(&call.caller.client)).await;
     let turn =
         turn.map_err(|_| busy_refusal("this agent is busy applying other manifests".to_owned()))?;
-    let client = client_of(context, &call, &received)?;
+    let client = client_for_call(context, &call, &received)?;
     let id = client.request_id();
     let registry = DirectRegistry::new(context, &call, &received);
     let progress = Arc::new(Progress::default());
@@ -177,7 +177,7 @@ fn check_options(call: &Call<pb::ApplyManifestsRequest>) -> Result<(), Refusal> 
 }
 
 /// Returns a client with the identity, the change note and the group of a call.
-fn client_of(
+fn client_for_call(
     context: &Context,
     call: &Call<pb::ApplyManifestsRequest>,
     received: &MetadataMap,
@@ -217,13 +217,13 @@ async fn run(batch: &Batch, upload: Option<Upload>) -> pb::ApplyManifestsRespons
         Ok(parsed) => parsed,
         Err(errors) => return failed(errors),
     };
-    let response = apply_parsed(batch, &parsed.documents).await;
+    let response = apply_parsed_manifests(batch, &parsed.documents).await;
     let mut response = response.unwrap_or_else(|failure| failed(vec![error_of(&failure)]));
     response.notices = [parsed.notices, batch.client.notices()].concat();
     response
 }
 
-async fn apply_parsed(
+async fn apply_parsed_manifests(
     batch: &Batch,
     documents: &[Manifest],
 ) -> Result<pb::ApplyManifestsResponse, Failure> {
@@ -246,12 +246,12 @@ async fn apply_parsed(
     let report = holdfast_apply::apply(client, documents, options, &record).await?;
     let mut response = report.to_response(documents);
     for (result, changes) in response.results.iter_mut().zip(diffs) {
-        result.changes = changes.into_iter().flatten().map(change_entry).collect();
+        result.changes = changes.into_iter().flatten().map(encode_change).collect();
     }
     Ok(response)
 }
 
-fn change_entry(change: Change) -> pb::ManifestChange {
+fn encode_change(change: Change) -> pb::ManifestChange {
     pb::ManifestChange {
         field: change.field,
         before: change.before.map(|value| value.to_string()),

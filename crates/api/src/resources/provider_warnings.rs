@@ -10,16 +10,16 @@ use holdfast_types::{DnsName, ResourceName, ServiceId};
 /// Returns a warning for each provider at which a service gives up its name.
 pub(crate) fn for_service(view: &View, service: &Service) -> Vec<String> {
     let former = stored_name(view, service).filter(|name| Some(*name) != external_name(service));
-    former.map(|name| orphaned_name(view, &service.id, name)).unwrap_or_default()
+    former.map(|name| orphaned_name_warnings(view, &service.id, name)).unwrap_or_default()
 }
 
 /// Returns a warning for each provider that keeps the records of a deleted service.
 pub(crate) fn for_deleted_service(view: &View, id: &ServiceId) -> Vec<String> {
     let name = view.services.get(id).and_then(|service| external_name(&service.spec));
-    name.map(|name| orphaned_name(view, id, name)).unwrap_or_default()
+    name.map(|name| orphaned_name_warnings(view, id, name)).unwrap_or_default()
 }
 
-fn orphaned_name(view: &View, id: &ServiceId, name: &DnsName) -> Vec<String> {
+fn orphaned_name_warnings(view: &View, id: &ServiceId, name: &DnsName) -> Vec<String> {
     let warnings = DnsProvider::providers_for_name(&view.resources, name).map(|(provider, _)| {
         format!(
             "service {id}: {name} is orphaned at dnsprovider {provider}, so its records stay and no \
@@ -52,7 +52,7 @@ pub(crate) fn for_resource(view: &View, resource: &Resource) -> Vec<String> {
                 && name.is_within(&applied.zone)
                 && !stored.zone.is_within(&applied.zone)
         };
-        warnings.extend(orphaned_names(view, key, stored, &is_orphaned));
+        warnings.extend(provider_orphans_warning(view, key, stored, &is_orphaned));
     }
     warnings
 }
@@ -64,11 +64,11 @@ pub(crate) fn for_deleted_resource(view: &View, key: &ResourceKey) -> Vec<String
     }
     DnsProvider::all(&view.resources)
         .filter(|(name, provider)| **name == key.name && !provider.dry_run)
-        .filter_map(|(name, provider)| orphaned_names(view, name, provider, &|_| true))
+        .filter_map(|(name, provider)| provider_orphans_warning(view, name, provider, &|_| true))
         .collect()
 }
 
-fn orphaned_names(
+fn provider_orphans_warning(
     view: &View,
     key: &ResourceName,
     provider: &DnsProvider,

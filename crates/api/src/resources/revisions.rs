@@ -247,7 +247,7 @@ impl Declarations {
         &self,
         call: Call<pb::ListOwnedRequest>,
     ) -> Result<pb::ListOwnedResponse, Status> {
-        let view = self.0.confirmed(call.within).await?;
+        let view = self.0.linearizable_view(call.within).await?;
         let view = call.caller.declarations_in(view).await;
         let owned = view.owners.iter().filter(|(_, owner)| **owner == call.body.owner);
         let names = owned.map(|(name, _)| name.clone()).collect();

@@ -261,13 +261,13 @@ impl Context {
     ) -> Result<Arc<View>, Status> {
         match Consistency::try_from(consistency) {
             Ok(Consistency::Stale) if self.deps.agreement.is_empty() => {
-                return Err(super::empty_agent::refusal().into());
+                return Err(super::empty_agent::no_data_refusal().into());
             }
             Ok(Consistency::Stale) => {}
             Ok(Consistency::Linearizable | Consistency::Unspecified) => {
                 let stale = "use consistency STALE to read without a quorum";
                 return Ok(self
-                    .confirmed(within)
+                    .linearizable_view(within)
                     .await
                     .map_err(|it| it.with("alternative", stale))?);
             }
@@ -280,13 +280,13 @@ impl Context {
     }
 
     /// The view for a read that must not be stale. Errors: at once if this agent has no quorum.
-    pub(crate) async fn confirmed(&self, within: Duration) -> Result<Arc<View>, Refusal> {
+    pub(crate) async fn linearizable_view(&self, within: Duration) -> Result<Arc<View>, Refusal> {
         let read = staleness::confirm(&*self.deps.agreement, within).await;
         read.map_err(|error| self.unavailable(error))?;
         Ok(self.latest())
     }
 
-    /// As [`confirmed`](Self::confirmed), for a change, which waits for a quorum until its deadline.
+    /// As [`linearizable_view`](Self::confirmed), for a change, which waits for a quorum until its deadline.
     pub(crate) async fn agreed(&self, within: Duration) -> Result<Arc<View>, Status> {
         Ok(self.read(within).await?)
     }

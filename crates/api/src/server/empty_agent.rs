@@ -32,7 +32,7 @@ const SERVED_WHILE_EMPTY: [&str; 7] = [
 ];
 
 /// The answer of an agent that has no data.
-pub(crate) fn refusal() -> Refusal {
+pub(crate) fn no_data_refusal() -> Refusal {
     Refusal::new(
         Code::Unavailable,
         "NO_LEADER",
@@ -83,7 +83,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         if self.group.awaits_data() && needs_data(&request) {
-            return Either::Right(Box::pin(ready(Ok(Status::from(refusal()).into_http()))));
+            return Either::Right(Box::pin(ready(Ok(Status::from(no_data_refusal()).into_http()))));
         }
         Either::Left(self.inner.call(request))
     }

@@ -38,7 +38,7 @@ pub(crate) async fn confirm(
     tokio::select! {
         biased;
         read = group.read_index(within) => read,
-        () = contact_lost(group) => Err(no_quorum()),
+        () = await_quorum_loss(group) => Err(no_quorum()),
     }
 }
 
@@ -49,7 +49,7 @@ pub(crate) fn mark(group: &dyn Consensus, headers: &mut HeaderMap) {
     }
 }
 
-async fn contact_lost(group: &dyn Consensus) {
+async fn await_quorum_loss(group: &dyn Consensus) {
     while group.contact() != QuorumContact::Lost {
         tokio::time::sleep(CHECK_EVERY).await;
     }
@@ -62,12 +62,12 @@ fn no_quorum() -> AgreementError {
     }
 }
 
-fn end_of_watch() -> Status {
+fn watch_ended_status() -> Status {
     Refusal::from(no_quorum()).instead("resume at another agent".to_owned()).into()
 }
 
 /// Returns `true` for a watch that has to end when contact is lost.
-fn ends_without_quorum(request: &Request<Body>) -> bool {
+fn is_watch_requiring_quorum(request: &Request<Body>) -> bool {
     match request.uri().path().strip_prefix("/holdfast.v1.") {
         Some("AuditService/TailRecords") if is_from_cli(request.headers()) => false,
         Some(
@@ -89,42 +89,42 @@ fn is_from_cli(headers: &HeaderMap) -> bool {
         && headers.get("user-agent").is_some_and(|agent| agent.as_bytes().starts_with(b"tonic/"))
 }
 
-fn until_contact_lost(body: Body, group: Arc<dyn Consensus>) -> Body {
+fn end_body_on_quorum_loss(body: Body, group: Arc<dyn Consensus>) -> Body {
     let frames = unfold(Some((body, group)), |open| async move {
         let (mut body, group) = open?;
         tokio::select! {
             biased;
             frame = body.frame() => return Some((frame?, Some((body, group)))),
-            () = contact_lost(&*group) => {}
+            () = await_quorum_loss(&*group) => {}
         }
         let mut trailers = HeaderMap::new();
         // If the status does not fit, the trailers stay empty and still end the stream.
-        let _ = end_of_watch().add_header(&mut trailers);
+        let _ = watch_ended_status().add_header(&mut trailers);
         Some((Ok(Frame::trailers(trailers)), None))
     });
     Body::new(StreamBody::new(frames))
 }
 
-/// Adds [`Staleness`] to the services of one group.
+/// Adds [`StalenessService`] to the services of one group.
 #[derive(Clone)]
 pub(crate) struct StalenessLayer(pub(crate) Arc<dyn Consensus>);
 
 impl<S> Layer<S> for StalenessLayer {
-    type Service = Staleness<S>;
+    type Service = StalenessService<S>;
 
-    fn layer(&self, inner: S) -> Staleness<S> {
-        Staleness { inner, group: Arc::clone(&self.0) }
+    fn layer(&self, inner: S) -> StalenessService<S> {
+        StalenessService { inner, group: Arc::clone(&self.0) }
     }
 }
 
 /// A service that marks stale responses and ends stale watches.
 #[derive(Clone)]
-pub(crate) struct Staleness<S> {
+pub(crate) struct StalenessService<S> {
     inner: S,
     group: Arc<dyn Consensus>,
 }
 
-impl<S> Service<Request<Body>> for Staleness<S>
+impl<S> Service<Request<Body>> for StalenessService<S>
 where
     S: Service<Request<Body>, Response = Response<Body>>,
     S::Future: Send + 'static,
@@ -139,9 +139,9 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        let must_end = ends_without_quorum(&request);
+        let must_end = is_watch_requiring_quorum(&request);
         if must_end && self.group.contact() == QuorumContact::Lost {
-            return Box::pin(ready(Ok(end_of_watch().into_http())));
+            return Box::pin(ready(Ok(watch_ended_status().into_http())));
         }
         let group = Arc::clone(&self.group);
         let responding = self.inner.call(request);
@@ -149,7 +149,7 @@ where
             let mut response = responding.await?;
             mark(&*group, response.headers_mut());
             if must_end && !response.body().is_end_stream() {
-                return Ok(response.map(|body| until_contact_lost(body, group)));
+                return Ok(response.map(|body| end_body_on_quorum_loss(body, group)));
             }
             Ok(response)
         })

@@ -201,7 +201,7 @@ fn page(entries: &[pb::ResourceEntry], unused_for: Duration, now: u64) -> Result
         }));
     }
     let page = Page::new(json!({ "bindings": data }));
-    Ok(page.table_or(table, "no such binding"))
+    Ok(page.table_or_placeholder(table, "no such binding"))
 }
 
 /// When a binding was last used; agents record that once a day.

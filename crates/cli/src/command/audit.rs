@@ -174,7 +174,7 @@ async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
     }
     // Read first, so that the log has all that they cover.
     let signed = anchored::Signed::read(args, session)?;
-    let mut client = session.client_of_named_agents()?;
+    let mut client = session.client_for_named_agents()?;
     // Who is cut off compares with what was replicated before.
     seek_quorum(&client).await;
     client.begin_again();

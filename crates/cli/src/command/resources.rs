@@ -301,7 +301,10 @@ fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failu
         table = access::quotas::table(&data);
     }
     let page = Page::new(json!({ "kind": kind.label(), "entries": data }));
-    Ok(page.table_or(table, format!("no {}; `holdfast apply` creates them", kind.plural())))
+    Ok(page.table_or_placeholder(
+        table,
+        format!("no {}; `holdfast apply` creates them", kind.plural()),
+    ))
 }
 
 /// Deletes a declaration of a plain kind, where it has the revision that is given.

@@ -12,7 +12,7 @@ use super::scope::{IdKind, Scope};
 use crate::command::failover::explain::Target;
 use crate::command::failover::traffic::ServiceOrHost;
 use crate::command::monitoring::alert::name::AlertName;
-use crate::command::recovery::safety::Position;
+use crate::command::recovery::safety::SwitchPosition;
 use crate::command::resources::Kind;
 
 /// Which groups a command concerns, unless `--in` names one.
@@ -90,7 +90,7 @@ pub(super) fn reach_of(line: &ArgMatches, is_for_people: bool) -> Reach {
             bare_id(kind, args).map_or_else(|| without_id(kind, args), holder)
         }
         (Scope::Shared(kind), None) => {
-            let first_switch = any::<Position>(args).map(|position| &position.name);
+            let first_switch = any::<SwitchPosition>(args).map(|position| &position.name);
             let name = one::<ResourceName>(args, "name").or(first_switch);
             let key = name.cloned().map(|name| ResourceKey { kind, name });
             key.map(BareId::Shared).map_or(Reach::Global, holder)

@@ -119,7 +119,7 @@ impl Page {
     }
 
     /// A table, or this text if it is empty. CSV output has the header in either case.
-    pub(crate) fn table_or(self, table: Table, if_empty: impl Into<String>) -> Self {
+    pub(crate) fn table_or_placeholder(self, table: Table, if_empty: impl Into<String>) -> Self {
         if table.is_empty() { self.text(if_empty).rows(table) } else { self.table(table) }
     }
 
@@ -352,7 +352,8 @@ mod tests {
 
     #[test]
     fn an_empty_list_is_a_sentence_for_people_and_a_header_in_csv() {
-        let page = Page::new(json!({})).table_or(Table::new(["ID", "BY"]), "no requests");
+        let page =
+            Page::new(json!({})).table_or_placeholder(Table::new(["ID", "BY"]), "no requests");
         assert_eq!(page.render(Format::Table, false).expect("printable"), "no requests\n");
         assert_eq!(page.render(Format::Csv, false).expect("printable"), "id,by\n");
     }

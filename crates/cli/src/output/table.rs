@@ -43,7 +43,7 @@ impl Cell {
     }
 
     /// Sets the value in CSV output. Scripts compare it, so it stays when the text is reworded.
-    pub(crate) fn with_csv(self, value: &str) -> Self {
+    pub(crate) fn with_csv_value(self, value: &str) -> Self {
         Self { csv: Some(shown(value).into_owned()), ..self }
     }
 

@@ -40,7 +40,9 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::table::{Beat, HeartbeatStatus, Table, describe_agent, is_recent, with_stall_detection};
+use self::table::{
+    Beat, HeartbeatStatus, Table, describe_agent, is_recent_generation, with_stall_detection,
+};
 use self::watch::{Watch, Watched};
 use super::receiver::ReportReceiver;
 use crate::context::peers::Peers;
@@ -265,7 +267,7 @@ impl Heartbeats {
             let now = Instant::now();
             table.follow(&targets, now);
             table.compensate_for_stall(now);
-            table.is_recovered = is_recent(self.group.generation(), self.group.time());
+            table.is_recovered = is_recent_generation(self.group.generation(), self.group.time());
             for one in &watched {
                 if let Some(expires_at) = one.expires_at {
                     let expires = one.verdict != Verdict::Down && expires_at <= self.group.time();

@@ -27,7 +27,7 @@ use crate::context::peers::Peers;
 const RELAY_LIMIT: Duration = Duration::from_secs(35);
 
 /// The name of a `DnsProvider`, and the log index of its last change.
-pub(super) type Revision = (ResourceName, u64);
+pub(super) type ProviderRevision = (ResourceName, u64);
 
 /// Creates the clients, and keeps them because they cache temporary credentials.
 pub(crate) struct ProviderClients {
@@ -35,7 +35,7 @@ pub(crate) struct ProviderClients {
     pub(super) config: AgentConfig,
     keys: SealingKeys,
     clock: Arc<dyn Clock>,
-    open: Mutex<BTreeMap<Revision, Arc<dyn Provider>>>,
+    open: Mutex<BTreeMap<ProviderRevision, Arc<dyn Provider>>>,
 }
 
 impl fmt::Debug for ProviderClients {
@@ -59,10 +59,13 @@ impl ProviderClients {
     }
 
     /// Returns the client of a provider. Errors: why this agent cannot use that revision.
-    pub(super) async fn get(&self, revision: &Revision) -> Result<Arc<dyn Provider>, String> {
+    pub(super) async fn get(
+        &self,
+        revision: &ProviderRevision,
+    ) -> Result<Arc<dyn Provider>, String> {
         let mut open = self.open.lock().await;
         let resources = self.group.view().borrow().resources.clone();
-        let find = |(name, index): &Revision| {
+        let find = |(name, index): &ProviderRevision| {
             resources.get(&resource_key(name)).filter(|state| state.revision == *index).cloned()
         };
         open.retain(|known, _| find(known).is_some());
@@ -92,7 +95,7 @@ impl ProviderClients {
         }
         let malformed = || PeerRefusal::new(RefusalReason::Malformed, "the request is malformed");
         let failed = |why: String| PeerRefusal::new(RefusalReason::Internal, why);
-        let (revision, request): (Revision, _) =
+        let (revision, request): (ProviderRevision, _) =
             postcard::take_from_bytes(&message.body).map_err(|_| malformed())?;
         let client = self.get(&revision).await.map_err(failed)?;
         let response = timeout(RELAY_LIMIT, serve_relayed(&*client, request)).await;
@@ -102,14 +105,14 @@ impl ProviderClients {
 }
 
 /// The other voters, as relays to one provider.
-pub(super) struct Voters<'a> {
+pub(super) struct VoterRelays<'a> {
     pub(super) group: &'a Group,
     pub(super) peers: &'a Peers,
-    pub(super) revision: &'a Revision,
+    pub(super) revision: &'a ProviderRevision,
 }
 
 #[async_trait]
-impl Relays for Voters<'_> {
+impl Relays for VoterRelays<'_> {
     fn agents(&self) -> Vec<AgentId> {
         let members = self.group.status().borrow().members.clone();
         let voters = members.into_iter().filter(|member| member.voter).map(|member| member.id);

@@ -51,7 +51,7 @@ pub(super) fn write(
     (cluster, manual): Origin<'_>,
 ) -> Notification {
     if to.is_failover() {
-        return direct_to_group(
+        return add_group_to_command(
             failovers::write(attempt, view, (cluster, manual)),
             CommandTarget::Named,
             view,
@@ -59,7 +59,7 @@ pub(super) fn write(
         );
     }
     if let Some(notice) = to.follow_up() {
-        return direct_to_group(
+        return add_group_to_command(
             about_follow_up(notice, attempt.begun_at, cluster),
             CommandTarget::Numbered,
             view,
@@ -67,7 +67,7 @@ pub(super) fn write(
         );
     }
     if let Some(event) = to.incident_event() {
-        return direct_to_group(
+        return add_group_to_command(
             incident_notification(to, event, attempt, cluster),
             CommandTarget::Numbered,
             view,
@@ -84,7 +84,7 @@ pub(super) fn write(
     let mut mentioned = mentioned.into_iter();
     let first = mentioned.next().map(|first| {
         let target = CommandTarget::for_alert(first.key);
-        direct_to_group(first.notification(view, manual), target, view, cluster)
+        add_group_to_command(first.notification(view, manual), target, view, cluster)
     });
     let further = mentioned.by_ref().take(MOST_LISTED).map(|one| one.further(view)).collect();
     let key = format!("{cluster}/{}", to.group);
@@ -139,7 +139,7 @@ impl CommandTarget {
 }
 
 /// Directs the command of a notification to the group that sends it.
-fn direct_to_group(
+fn add_group_to_command(
     notification: Notification,
     target: CommandTarget,
     view: &View,

@@ -70,7 +70,7 @@ impl HookRunner {
         }
         let ended = tokio::select! {
             biased;
-            () = self.hold_claim(call, claim, asked) => None,
+            () = self.renew_claim_until_lost(call, claim, asked) => None,
             ended = timeout_at(deadline, self.call(view, call, deadline)) => Some(ended),
         };
         let Some(ended) = ended else { return self.release(call.id, claim).await };
@@ -108,7 +108,7 @@ impl HookRunner {
     }
 
     /// Returns when a renewable claim has lapsed, and never for another.
-    async fn hold_claim(&self, call: &Call, claim: u32, asked: Instant) {
+    async fn renew_claim_until_lost(&self, call: &Call, claim: u32, asked: Instant) {
         let Some(lease) = call.lease else { return std::future::pending().await };
         let renew = || async move {
             let renewed = self.propose(call.id, CallChange::Renew { claim }).await;

@@ -31,15 +31,15 @@ const WATCH_DURATION: Duration = Duration::from_secs(1);
 /// Most calls that one guard runs at once.
 const MAX_CONCURRENT_CALLS: usize = 32;
 
-pub(super) type Changes = BoxStream<'static, Result<pb::WatchGuardCallsResponse, Status>>;
+pub(super) type GuardCallStream = BoxStream<'static, Result<pb::WatchGuardCallsResponse, Status>>;
 
 pub(super) async fn watch(
     context: &Context,
     call: Call<pb::WatchGuardCallsRequest>,
-) -> Result<Response<Changes>, Status> {
+) -> Result<Response<GuardCallStream>, Status> {
     let service = service_id(&call.body.service)?;
     let endpoint: EndpointName = named("endpoint", &call.body.endpoint)?;
-    let view = context.confirmed(call.within).await?;
+    let view = context.linearizable_view(call.within).await?;
     let actor = &call.caller.actor;
     let denied = |rejection| context.attester.refusal(actor, "WatchGuardCalls", rejection);
     let ask = Ask::for_hook_calls(actor, &service, &endpoint).map_err(denied)?;
@@ -73,7 +73,7 @@ struct Watch {
 impl Watch {
     async fn next_change(&mut self) -> Option<Vec<pb::GuardCall>> {
         while Instant::now() < self.until {
-            let calls = Some(self.calls());
+            let calls = Some(self.current_calls());
             if calls != self.sent {
                 self.sent.clone_from(&calls);
                 return calls;
@@ -83,7 +83,7 @@ impl Watch {
         None
     }
 
-    fn calls(&mut self) -> Vec<pb::GuardCall> {
+    fn current_calls(&mut self) -> Vec<pb::GuardCall> {
         let view = Arc::clone(&self.views.borrow_and_update());
         view.calls
             .open

@@ -24,7 +24,7 @@ use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::{Runs, request_of, responses};
 use crate::failover::overrides::reasoned;
-use crate::regions::relay::{Relay, explain_silence};
+use crate::regions::relay::{Relay, explain_missing_response};
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::refusal::Refusal;
@@ -118,7 +118,7 @@ async fn mark_if_unaffected(
     let view =
         if call.body.dry_run { Ok(context.latest()) } else { context.read(call.within / 2).await };
     let is_return = call.body.evacuation.as_ref().is_some_and(|evacuation| evacuation.back);
-    if view.ok().is_none_or(|view| is_affected(&view, region, is_return)) {
+    if view.ok().is_none_or(|view| affects_group(&view, region, is_return)) {
         return status;
     }
     info.metadata.insert(UNAFFECTED_DETAIL.to_owned(), "true".to_owned());
@@ -126,7 +126,7 @@ async fn mark_if_unaffected(
     Status::with_error_details(status.code(), status.message(), details)
 }
 
-fn is_affected(view: &View, region: &RegionName, is_return: bool) -> bool {
+fn affects_group(view: &View, region: &RegionName, is_return: bool) -> bool {
     if is_return && view.evacuations.get(region).is_some_and(|it| it.is_in_force()) {
         return true;
     }
@@ -170,7 +170,7 @@ async fn in_group(
     let mut client =
         PlanServiceClient::new(relay.channel.clone()).max_decoding_message_size(MAX_RESULT_BYTES);
     let response = client.evacuate_region(relay.request(call, GROUP_METADATA, name)).await;
-    let (metadata, mut response, _) = response.map_err(explain_silence)?.into_parts();
+    let (metadata, mut response, _) = response.map_err(explain_missing_response)?.into_parts();
     let emergency_request =
         metadata.get(EMERGENCY_METADATA).and_then(|id| id.to_str().ok()?.parse().ok());
     Ok(pb::GroupEvacuation { emergency_request, ..response.groups.pop().unwrap_or_default() })
@@ -200,13 +200,13 @@ pub(super) fn remaining(view: &View, run: &PlanRun) -> Vec<pb::RemainingService>
     }
     let owner = IntentOwner::Evacuation(region.clone());
     let remaining = view.services.iter().filter_map(|(id, service)| {
-        let reason = why_remaining(service, &owner)?;
+        let reason = reason_not_evacuated(service, &owner)?;
         Some(pb::RemainingService { service: id.to_string(), reason })
     });
     remaining.collect()
 }
 
-fn why_remaining(service: &ServiceStatus, owner: &IntentOwner) -> Option<String> {
+fn reason_not_evacuated(service: &ServiceStatus, owner: &IntentOwner) -> Option<String> {
     let records = &service.guidance.intents;
     let drain = records.iter().find(|record| record.owner == *owner)?;
     let writer = service.writer.as_ref();

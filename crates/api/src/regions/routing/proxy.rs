@@ -21,7 +21,7 @@ use tonic::{Code, Status};
 use tower::{Layer as _, ServiceExt as _, service_fn};
 
 use super::{Due, GROUP_METADATA, Router, refused};
-use crate::resources::dry_run::{SessionRef, expired};
+use crate::resources::dry_run::{SessionRef, session_expired_error};
 use crate::server::caller::{CALLER_METADATA, Caller, TIMEOUT_METADATA};
 use crate::server::context::closing;
 use crate::server::refusal::Refusal;
@@ -92,7 +92,9 @@ impl Router {
             Err(error) => {
                 self.lines.doubt(group.id);
                 if session.is_some() {
-                    return Err(expired(&format!("an agent of group {name} did not respond")));
+                    return Err(session_expired_error(&format!(
+                        "an agent of group {name} did not respond"
+                    )));
                 }
                 Err(Refusal::new(
                     Code::Unavailable,

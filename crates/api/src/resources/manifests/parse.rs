@@ -24,7 +24,7 @@ const MAX_NAMED: usize = 8;
 /// Keeps parsing to one core.
 static PARSER_LOCK: Mutex<()> = Mutex::const_new(());
 
-pub(super) struct Parsed {
+pub(super) struct ParsedManifests {
     /// In the order in which they are applied.
     pub(super) documents: Vec<Manifest>,
     pub(super) notices: Vec<String>,
@@ -34,7 +34,7 @@ pub(super) struct Parsed {
 pub(super) async fn parse(
     request: &pb::ApplyManifestsRequest,
     upload: Option<Upload>,
-) -> Result<Parsed, Vec<pb::ManifestError>> {
+) -> Result<ParsedManifests, Vec<pb::ManifestError>> {
     let turn = PARSER_LOCK.lock().await;
     let (documents, empty) = with_empty_keys(|| match request.declarations.is_empty() {
         true => from_text(request),
@@ -53,7 +53,7 @@ pub(super) async fn parse(
             documents.extend(batch);
         }
     }
-    errors.extend(duplicates(&documents));
+    errors.extend(duplicate_errors(&documents));
     if request.if_revision.is_some() && documents.len() != 1 {
         errors.push(invalid("if_revision", "it can be used only with a single document"));
     }
@@ -65,7 +65,7 @@ pub(super) async fn parse(
         let keys = humanize::first(&empty, MAX_NAMED);
         notices.push(format!("these keys have no value and are treated as unset: {keys}"));
     }
-    Ok(Parsed { documents: sorted(documents), notices })
+    Ok(ParsedManifests { documents: sorted(documents), notices })
 }
 
 fn from_text(request: &pb::ApplyManifestsRequest) -> Result<Vec<Manifest>, Vec<pb::ManifestError>> {
@@ -117,7 +117,7 @@ fn pattern_cost_error(documents: &[Manifest]) -> Option<pb::ManifestError> {
     Some(invalid(&error.field, &error.problem))
 }
 
-fn duplicates(documents: &[Manifest]) -> Vec<pb::ManifestError> {
+fn duplicate_errors(documents: &[Manifest]) -> Vec<pb::ManifestError> {
     let mut seen = BTreeSet::new();
     let repeated = documents.iter().map(name_of).filter(|key| !seen.insert(key.clone()));
     let errors = repeated.map(|(kind, name)| {

@@ -97,7 +97,7 @@ async fn list(all: bool, session: &Session) -> Outcome {
         ]);
     }
     let page = Page::new(data::of(&answer));
-    session.finish(&page.table_or(table, "no requests"))
+    session.finish(&page.table_or_placeholder(table, "no requests"))
 }
 
 async fn show(id: u64, session: &Session) -> Outcome {

@@ -122,7 +122,7 @@ pub(super) async fn list(session: &Session) -> Outcome {
         ]);
     }
     let page = Page::new(data::of(&answer)).warnings(answer.lockdown.iter().map(warning));
-    let page = page.table_or(table, "no requests");
+    let page = page.table_or_placeholder(table, "no requests");
     session.finish(&page)
 }
 

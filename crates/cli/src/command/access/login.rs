@@ -40,7 +40,7 @@ pub(crate) async fn login(session: &Session, args: Args) -> Outcome {
         Client::new(connection, request_id, session.options.patience())
     };
     let providers = ask_for_providers(&connect(anonymous.without_token())?).await?;
-    let mut challenge = choose(&providers, args.issuer.as_deref())?.clone();
+    let mut challenge = choose_provider(&providers, args.issuer.as_deref())?.clone();
     if args.issuer.is_none() && providers.len() > 1 {
         note(&format!("Using the first of {}; choose another with --issuer.", labels(&providers)));
     }
@@ -95,7 +95,10 @@ fn labels(providers: &[Challenge]) -> String {
     labels.join(", ")
 }
 
-fn choose<'a>(providers: &'a [Challenge], wanted: Option<&str>) -> Result<&'a Challenge, Failure> {
+fn choose_provider<'a>(
+    providers: &'a [Challenge],
+    wanted: Option<&str>,
+) -> Result<&'a Challenge, Failure> {
     let found = providers.iter().find(|provider| {
         wanted.is_none_or(|text| provider.name.as_deref() == Some(text) || provider.issuer == text)
     });
@@ -187,8 +190,8 @@ mod tests {
             Challenge { name: Some("partner".into()), ..Challenge::default() },
         ];
         for (wanted, index) in [(None, 0), (Some("https://id.test"), 0), (Some("partner"), 1)] {
-            assert_eq!(choose(&providers, wanted), Ok(&providers[index]));
+            assert_eq!(choose_provider(&providers, wanted), Ok(&providers[index]));
         }
-        assert!(choose(&providers, Some("github")).is_err());
+        assert!(choose_provider(&providers, Some("github")).is_err());
     }
 }

@@ -115,12 +115,12 @@ async fn list(client: &Client) -> Result<Page, Failure> {
         ]);
     }
     let page = Page::new(data::of(&response));
-    Ok(page.table_or(table, "no API tokens"))
+    Ok(page.table_or_placeholder(table, "no API tokens"))
 }
 
 async fn revoke(args: RevokeArgs, client: &Client) -> Result<Page, Failure> {
     if let Some(id) = args.id {
-        return revoke_each(&[id], &args, client).await;
+        return revoke_tokens(&[id], &args, client).await;
     }
     let tokens = fetch(client).await?.tokens;
     let subject = args.holder.as_deref().filter(|_| args.name.is_none());
@@ -128,9 +128,11 @@ async fn revoke(args: RevokeArgs, client: &Client) -> Result<Page, Failure> {
         Some(subject) if is_federated(subject) => {
             revoke_subject(subject, &tokens, &args, client).await?
         }
-        _ => revoke_each(&select(&args, &tokens)?, &args, client).await?,
+        _ => revoke_tokens(&select_tokens(&args, &tokens)?, &args, client).await?,
     };
-    Ok(page.warnings(subject.map(|subject| issued_to_others(subject, &tokens)).unwrap_or_default()))
+    Ok(page.warnings(
+        subject.map(|subject| issued_token_warnings(subject, &tokens)).unwrap_or_default(),
+    ))
 }
 
 /// Revokes the API tokens, ID tokens and console sessions of a subject of single sign-on.
@@ -143,7 +145,7 @@ async fn revoke_subject(
     let is_held = |token: &&pb::ApiToken| revocation_key(&holder(token)) == revocation_key(subject);
     let ids: Vec<u64> = tokens.iter().rev().filter(is_held).map(|token| token.id).collect();
     let message = pb::RevokeApiTokenRequest {
-        // The earlier parts are those of `revoke_each`.
+        // The earlier parts are those of `revoke_tokens`.
         request_id: client.request_id_of_part(ids.len()),
         holder: subject.to_owned(),
         reason: args.reason.clone().unwrap_or_default(),
@@ -172,12 +174,12 @@ async fn revoke_subject(
     if ids.is_empty() {
         return Err(failure.instead(warning));
     }
-    let page = revoke_each(&ids, args, client).await?;
+    let page = revoke_tokens(&ids, args, client).await?;
     Ok(page.with("sessions_ended", false.into()).warnings([warning]))
 }
 
 /// Warns of the workload tokens that a subject created. Revoking them could stop those workloads.
-fn issued_to_others(subject: &str, tokens: &[pb::ApiToken]) -> Vec<String> {
+fn issued_token_warnings(subject: &str, tokens: &[pb::ApiToken]) -> Vec<String> {
     let is_subject = |other: &str| revocation_key(other) == revocation_key(subject);
     let issued =
         tokens.iter().filter(|token| is_subject(&token.issuer) && !is_subject(&holder(token)));
@@ -188,7 +190,7 @@ fn issued_to_others(subject: &str, tokens: &[pb::ApiToken]) -> Vec<String> {
     issued.map(warning).collect()
 }
 
-async fn revoke_each(ids: &[u64], args: &RevokeArgs, client: &Client) -> Result<Page, Failure> {
+async fn revoke_tokens(ids: &[u64], args: &RevokeArgs, client: &Client) -> Result<Page, Failure> {
     let mut lines = Vec::new();
     for (part, &id) in ids.iter().enumerate() {
         let reason = args.reason.clone().unwrap_or_default();
@@ -202,7 +204,7 @@ async fn revoke_each(ids: &[u64], args: &RevokeArgs, client: &Client) -> Result<
 }
 
 /// Returns the matching tokens, the newest first, because revoking one revokes those that it created.
-fn select(args: &RevokeArgs, tokens: &[pb::ApiToken]) -> Result<Vec<u64>, Failure> {
+fn select_tokens(args: &RevokeArgs, tokens: &[pb::ApiToken]) -> Result<Vec<u64>, Failure> {
     let matches = |token: &&pb::ApiToken| {
         args.holder.as_ref().is_none_or(|subject| holder(token) == *subject)
             && args.name.as_ref().is_none_or(|name| token.name == *name)

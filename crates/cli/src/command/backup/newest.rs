@@ -35,11 +35,11 @@ impl Backup {
 }
 
 /// Lists the given files, and the `*.backup` files below the given directories.
-pub(crate) fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
+pub(crate) fn list_backup_files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     let mut all = Vec::new();
     for path in paths {
         let listed = path.metadata().and_then(|found| match found.is_dir() {
-            true => files_below(path, MAX_SEARCH_DEPTH),
+            true => find_backups_in_directory(path, MAX_SEARCH_DEPTH),
             false => Ok(vec![path.clone()]),
         });
         all.extend(listed.map_err(|error| {
@@ -50,12 +50,12 @@ pub(crate) fn files(paths: &[PathBuf]) -> Result<Vec<PathBuf>, Failure> {
     Ok(all)
 }
 
-fn files_below(dir: &Path, levels: usize) -> io::Result<Vec<PathBuf>> {
+fn find_backups_in_directory(dir: &Path, levels: usize) -> io::Result<Vec<PathBuf>> {
     let mut all = Vec::new();
     for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         if path.is_dir() && levels > 1 {
-            all.extend(files_below(&path, levels - 1)?);
+            all.extend(find_backups_in_directory(&path, levels - 1)?);
         } else if path.extension().is_some_and(|extension| extension == "backup") {
             all.push(path);
         }
@@ -66,14 +66,14 @@ fn files_below(dir: &Path, levels: usize) -> io::Result<Vec<PathBuf>> {
 /// Returns the newest backup by group name.
 ///
 /// An unreadable file is an error, because skipping it could silently restore an older state.
-pub(crate) fn by_group(
+pub(crate) fn load_by_group(
     paths: &[PathBuf],
     keys: &DecryptionKeys,
     cluster: &str,
 ) -> Result<BTreeMap<String, Backup>, Failure> {
     let _progress = Progress::start("reading the backups");
     let mut groups: BTreeMap<String, Vec<(PathBuf, BackupHeader)>> = BTreeMap::new();
-    for file in files(paths)? {
+    for file in list_backup_files(paths)? {
         let next = "check that --keys has this cluster's current keys and that this release is no \
                     older than the backup, or move that file away to use the others";
         let backup = Backup::read(slice::from_ref(&file), keys, Some(cluster))

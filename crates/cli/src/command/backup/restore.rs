@@ -93,14 +93,14 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
             one::run(args, wanted, backup.series.newest(), &backup.state, session).await
         }
         None => {
-            check_audit(args, &backup.series)?;
+            check_audit_log_complete(args, &backup.series)?;
             session.finish(&whole(args, &backup, session.client()?, Some(session)).await?)
         }
     }
 }
 
 /// Errors: the first audit records are missing, and the operator has not accepted that.
-pub(crate) fn check_audit(args: &Args, series: &Series) -> Result<(), Failure> {
+pub(crate) fn check_audit_log_complete(args: &Args, series: &Series) -> Result<(), Failure> {
     if let Some(lacked) = series.lacks().filter(|_| !args.without_older_audit) {
         let (first, last) = lacked.into_inner();
         let message = format!("audit records {first} to {last} are in none of these files");
@@ -134,7 +134,7 @@ pub(crate) async fn whole(
     if awaits_data(
         &fetch_cluster(&client.only(&members[0].api_address, MEMBER_TIMEOUT)?, false).await?.value,
     ) {
-        check_lost(&client, state).await?;
+        check_cluster_is_lost(&client, state).await?;
     }
     if args.dry_run {
         return Ok(page(Ending::Checked, &checked));
@@ -159,7 +159,7 @@ pub(crate) async fn whole(
 }
 
 /// Repeats the report of a finished restore; `None` if the agent does not continue from this backup.
-pub(crate) async fn earlier_report(
+pub(crate) async fn finished_restore_report(
     args: &Args,
     backup: &Backup,
     client: &Client,
@@ -194,7 +194,7 @@ async fn check_certificates(client: &Client, state: &State) -> Result<(), Failur
 }
 
 /// Errors: a member of the backup still has the cluster's data, and the restore would shut it out.
-pub(crate) async fn check_lost(client: &Client, state: &State) -> Result<(), Failure> {
+pub(crate) async fn check_cluster_is_lost(client: &Client, state: &State) -> Result<(), Failure> {
     let asked = state.snapshot().membership.members.values().map(|old| async move {
         let there = client.apart().only(&old.api_address, MEMBER_TIMEOUT).ok()?;
         let may_have_data = match fetch_cluster(&there, false).await {

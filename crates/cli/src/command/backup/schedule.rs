@@ -58,8 +58,12 @@ pub(super) async fn list(args: &StaleArgs, session: &Session) -> Outcome {
     }
     let entries = answer.ledger.iter().flat_map(|ledger| &ledger.entries);
     let page = Page::new(json!({ "backups": Vec::from_iter(entries.rev().map(json::of)) }));
-    session
-        .finish(&page.table_or(table, "there is no scheduled backup; see: holdfast backup status"))
+    session.finish(
+        &page.table_or_placeholder(
+            table,
+            "there is no scheduled backup; see: holdfast backup status",
+        ),
+    )
 }
 
 pub(super) async fn status(args: &StatusArgs, session: &Session) -> Outcome {

@@ -13,12 +13,13 @@ use crate::survey::{MEMBER_TIMEOUT, leader_view};
 pub(super) async fn run(session: &Session) -> Outcome {
     let client = session.client()?;
     let members = leader_view(&client).await?.members;
-    let sources = join_all(members.iter().map(|member| fetch_sources(&client, member))).await;
+    let sources =
+        join_all(members.iter().map(|member| fetch_source_addresses(&client, member))).await;
     session.finish(&page(&members, &sources))
 }
 
 /// Returns the source addresses that a member reports, or `None` if they are unknown.
-async fn fetch_sources(client: &Client, member: &pb::Member) -> Option<Vec<String>> {
+async fn fetch_source_addresses(client: &Client, member: &pb::Member) -> Option<Vec<String>> {
     let client = client.only(&member.api_address, MEMBER_TIMEOUT).ok()?;
     let call = client.call("read the source addresses of probes", async |channel| {
         let message = pb::GetClusterRequest { with_probe_sources: true, ..Default::default() };

@@ -174,18 +174,18 @@ async fn await_rejoins(
     leader: &pb::Member,
     mut recovered: pb::GetClusterResponse,
 ) -> Result<pb::GetClusterResponse, Failure> {
-    if !not_rejoined(before, &recovered).is_empty() {
+    if !members_not_rejoined(before, &recovered).is_empty() {
         note(&format!("{} is the leader; waiting for the other survivors to rejoin", leader.name));
     }
     let leader = client.only(&leader.api_address, client.timeout())?;
     let mut polling = Polling::within(REJOIN_TIMEOUT);
-    while !not_rejoined(before, &recovered).is_empty() && !polling.is_over() {
+    while !members_not_rejoined(before, &recovered).is_empty() && !polling.is_over() {
         polling.pause().await;
         if let Ok(answer) = fetch_cluster(&leader.apart(), false).await {
             recovered = answer.value;
         }
     }
-    for name in not_rejoined(before, &recovered) {
+    for name in members_not_rejoined(before, &recovered) {
         note(&format!(
             "warning: {name} has not rejoined yet; check its log and `holdfast cluster status`"
         ));
@@ -195,7 +195,10 @@ async fn await_rejoins(
 }
 
 /// The kept members that were running before the recovery, and do not replicate the new log yet.
-fn not_rejoined<'a>(before: &Survey, recovered: &'a pb::GetClusterResponse) -> Vec<&'a str> {
+fn members_not_rejoined<'a>(
+    before: &Survey,
+    recovered: &'a pb::GetClusterResponse,
+) -> Vec<&'a str> {
     let was_running = |id| {
         let member = before.members.iter().find(|member| member.listed.id == id);
         member.is_some_and(is_running)
@@ -475,11 +478,15 @@ mod tests {
         let before = survey(&[Some((5, 80)), Some((5, 80)), None, Some((5, 80))]);
         let members = before.members[..3].iter().map(|member| member.listed.clone()).collect();
         let mut recovered = pb::GetClusterResponse { leader: 1, members, ..Default::default() };
-        assert_eq!(not_rejoined(&before, &recovered), ["a2"]);
+        assert_eq!(members_not_rejoined(&before, &recovered), ["a2"]);
         recovered.members[1].last_heard_ms = Some(20);
-        assert_eq!(not_rejoined(&before, &recovered), ["a2"], "its log has not matched yet");
+        assert_eq!(
+            members_not_rejoined(&before, &recovered),
+            ["a2"],
+            "its log has not matched yet"
+        );
         recovered.members[1].matched_index = Some(82);
-        assert!(not_rejoined(&before, &recovered).is_empty());
+        assert!(members_not_rejoined(&before, &recovered).is_empty());
     }
 
     #[test]

@@ -79,7 +79,7 @@ async fn start(
         let problem = match (fetch_cluster(&own, false).await, &manual) {
             (Ok(seen), _) if is_ready(&seen.value) => return Ok(seen.value),
             (Ok(seen), _) if awaits_data(&seen.value) && !files.is_unfinished() => {
-                return Err(lost_data(files));
+                return Err(lost_data_error(files));
             }
             (Ok(_), _) => "it is running, but has not finished joining the cluster".to_owned(),
             (Err(_), Some(why)) => {
@@ -106,7 +106,7 @@ async fn start(
     }
 }
 
-fn lost_data(files: &Files<'_>) -> Failure {
+fn lost_data_error(files: &Files<'_>) -> Failure {
     Failure::error("this host was set up before, and has lost its data").next(format!(
         "run `holdfast cluster remove NAME` on another host; then stop the agent here, move {} and \
          {} away, and run `holdfast join`, or `holdfast init --restore` if no host has data",

@@ -125,7 +125,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
                 if answer.services.is_empty() {
                     return session.finish(
                         &Page::new(json::of(&answer))
-                            .table_or(list_table(&answer), "no service matches"),
+                            .table_or_placeholder(services_table(&answer), "no service matches"),
                     );
                 }
             }
@@ -221,7 +221,7 @@ pub(crate) async fn explained(
     .await
 }
 
-fn list_table(answer: &pb::ListServicesResponse) -> Table {
+fn services_table(answer: &pb::ListServicesResponse) -> Table {
     let mut table = Table::new(["SERVICE", "NAME", "POLICY", "POOLS", "ENDPOINTS", "ANSWER"])
         .wide(["EPOCH"])
         .columns(["REVISION"])
@@ -239,7 +239,7 @@ fn list_table(answer: &pb::ListServicesResponse) -> Table {
             Cell::new(spec.pools.len()),
             Cell::new(endpoints),
             Cell::new(sentence::answer(status.selection.as_ref()))
-                .with_csv(&humanize::selection(status.selection.as_ref())),
+                .with_csv_value(&humanize::selection(status.selection.as_ref())),
             Cell::new(status.epoch),
             Cell::new(entry.revision),
             Cell::new(labels.join(",")),
@@ -250,8 +250,8 @@ fn list_table(answer: &pb::ListServicesResponse) -> Table {
 
 fn list_page(answer: &pb::ListServicesResponse) -> Page {
     let page = Page::new(json::of(answer));
-    page.table_or(
-        list_table(answer),
+    page.table_or_placeholder(
+        services_table(answer),
         "no services; create one with `holdfast service create` or `holdfast apply -f FILE`",
     )
 }

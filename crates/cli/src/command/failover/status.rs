@@ -218,7 +218,7 @@ fn page(
     }
     let page = Page::new(json::of(answer)).text(headline(answer, cluster, seen.waited));
     let page = page.warnings(warnings(answer, cluster, Seen { now, ..seen }));
-    let page = page.table_or(
+    let page = page.table_or_placeholder(
         table,
         "no services; create one with `holdfast service create` or `holdfast apply -f FILE`",
     );

@@ -258,7 +258,7 @@ impl TrafficMove {
         }
         let id = &before.spec.id;
         if has_effect && (common.lower_ttl || has_waited) {
-            check_as_confirmed(client, &request, id, &change).await?;
+            check_unchanged_since_confirmation(client, &request, id, &change).await?;
         }
         if change.needs_write(&before, request.message.lasting_ms.map(Duration::from_millis)) {
             let response = request.send(client).await?;
@@ -314,7 +314,7 @@ async fn after_old_ttl(
 }
 
 /// Repeats the dry run after a wait. Errors: the request would now do what nobody has confirmed.
-async fn check_as_confirmed(
+async fn check_unchanged_since_confirmation(
     client: &Client,
     request: &Request,
     id: &ServiceId,

@@ -111,14 +111,14 @@ fn list_page(answer: &pb::ListAlertsResponse, now: u64) -> Page {
             Cell::severity(&alert.severity),
             alert.key.as_str().into(),
             humanize::since(until, alert.since_ms).into(),
-            if alert.ended_at_ms.is_some() { state.with_csv("ended") } else { state },
+            if alert.ended_at_ms.is_some() { state.with_csv_value("ended") } else { state },
             alert.summary.as_str().into(),
             humanize::moment(alert.since_ms).into(),
             Cell::new(alert.decision),
         ]);
     }
     let page = Page::new(json::of(answer));
-    page.table_or(table, "no alerts")
+    page.table_or_placeholder(table, "no alerts")
 }
 
 async fn show(args: ShowArgs, session: &Session) -> Outcome {

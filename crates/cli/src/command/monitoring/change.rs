@@ -141,7 +141,7 @@ fn page(answer: &pb::ListOutsideChangesResponse, now: u64) -> Page {
         ]);
     }
     let page = Page::new(json::of(answer));
-    page.table_or(table, "no changes were reported")
+    page.table_or_placeholder(table, "no changes were reported")
 }
 
 /// The line of a change in an incident: who began what, and how long before the incident.

@@ -115,14 +115,14 @@ fn page(silences: &[(Resource, u64)], now: Timestamp) -> Page {
         let standing = standing(silence, now);
         table.row([
             resource.name.as_str().into(),
-            Cell::new(time_windows::state(resource, now)).with_csv(&standing),
+            Cell::new(time_windows::state(resource, now)).with_csv_value(&standing),
             time_windows::listed(&silence.matchers).into(),
             silence.comment.as_str().into(),
         ]);
         entries.push(time_windows::data(resource, *revision, &standing));
     }
     let page = Page::new(json!({ "kind": ResourceKind::Silence.label(), "entries": entries }));
-    page.table_or(table, "nothing is silenced; `holdfast silence add` mutes alerts")
+    page.table_or_placeholder(table, "nothing is silenced; `holdfast silence add` mutes alerts")
 }
 
 #[cfg(test)]

@@ -65,7 +65,7 @@ pub(crate) enum SwitchArgs {
 pub(crate) struct SetArgs {
     /// Switches with their new positions, such as blue=on green=off.
     #[arg(required = true, value_parser = parse_position, value_name = "NAME=POSITION")]
-    positions: Vec<Position>,
+    positions: Vec<SwitchPosition>,
     /// Reason for the change, recorded in the audit log.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
     reason: String,
@@ -73,17 +73,17 @@ pub(crate) struct SetArgs {
 
 /// A switch and its new position.
 #[derive(Debug, Clone)]
-pub(crate) struct Position {
+pub(crate) struct SwitchPosition {
     pub(crate) name: ResourceName,
     enabled: bool,
 }
 
-fn parse_position(text: &str) -> Result<Position, String> {
+fn parse_position(text: &str) -> Result<SwitchPosition, String> {
     let Some((name, position @ ("on" | "off"))) = text.split_once('=') else {
         return Err("write NAME=on or NAME=off".to_owned());
     };
     let name = ResourceName::new(name).map_err(|error| error.to_string())?;
-    Ok(Position { name, enabled: position == "on" })
+    Ok(SwitchPosition { name, enabled: position == "on" })
 }
 
 /// Arguments of `switch on` and `switch off`.
@@ -195,7 +195,7 @@ async fn set_switches(SetArgs { positions, reason }: SetArgs, session: &Session)
     let index = rpc!(client.settle("set the safety switches"), resources.set_switches(message))
         .await?
         .index;
-    let describe = |one: &Position| {
+    let describe = |one: &SwitchPosition| {
         format!("switch {} is {}", one.name, if one.enabled { "on" } else { "off" })
     };
     let text = positions.iter().map(describe).collect::<Vec<_>>().join(", ");

@@ -11,15 +11,15 @@ use crate::client::Client;
 pub(crate) async fn host_change_warnings(client: &Client, region: &str) -> Vec<String> {
     let client = client.in_group(GLOBAL_NAME);
     let Some(register) = read_register_for_region(&client, region).await else { return Vec::new() };
-    warnings(&client, &register, region).await
+    region_group_warnings(&client, &register, region).await
 }
 
 /// Waits until a new host has its place in its region's group, and returns what is left to do.
-pub(crate) async fn settle_joined_host(client: &Client, region: &str, name: &str) -> Vec<String> {
+pub(crate) async fn await_host_placement(client: &Client, region: &str, name: &str) -> Vec<String> {
     let client = client.in_group(GLOBAL_NAME);
     let Some(register) = read_register_for_region(&client, region).await else { return Vec::new() };
     let late = await_member(&client, &register, region, name).await;
-    late.into_iter().chain(warnings(&client, &register, region).await).collect()
+    late.into_iter().chain(region_group_warnings(&client, &register, region).await).collect()
 }
 
 /// Reads the register, if the region has a group.
@@ -28,7 +28,7 @@ async fn read_register_for_region(client: &Client, region: &str) -> Option<Regis
     register.group(region).is_some().then_some(register)
 }
 
-async fn warnings(client: &Client, register: &Register, region: &str) -> Vec<String> {
+async fn region_group_warnings(client: &Client, register: &Register, region: &str) -> Vec<String> {
     let mut warnings = Vec::new();
     if !register.views(client, region).await.iter().any(|view| view.quorum) {
         warnings.push(format!(
@@ -37,7 +37,7 @@ async fn warnings(client: &Client, register: &Register, region: &str) -> Vec<Str
         ));
     }
     for zone in register.zones_of(region) {
-        if zone.parse().is_ok_and(|name| register.parent_of(&name).is_none()) {
+        if zone.parse().is_ok_and(|name| register.parent_zone(&name).is_none()) {
             warnings.push(format!(
                 "the hosts of region {region} have changed, so compare the delegation in the \
                  parent zone with: holdfast zone name-servers {zone}"

@@ -19,7 +19,7 @@ pub(super) async fn check(
     region: &str,
     zone: &DnsName,
 ) -> Result<(), Failure> {
-    name_servers::empty(zone)?;
+    name_servers::empty_zone(zone)?;
     if register.cluster.logic_version < REGION_SUBZONES {
         let problem = format!("--zone needs cluster version {REGION_SUBZONES}");
         return Err(Failure::new(Exit::Blocked, problem)
@@ -72,7 +72,7 @@ pub(super) async fn assign_to_group(
     if let Some(warning) = name_servers::private_glue(&[created]) {
         note(&format!("warning: {warning}"));
     }
-    Ok(match register.parent_of(zone) {
+    Ok(match register.parent_zone(zone) {
         Some(parent) => format!("create services in {zone}; zone {parent} already delegates it"),
         None => {
             format!("publish its records in the parent zone: holdfast zone name-servers {zone}")

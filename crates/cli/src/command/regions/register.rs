@@ -63,7 +63,7 @@ impl Register {
     }
 
     /// The zone of the global group above a name.
-    pub(super) fn parent_of(&self, name: &DnsName) -> Option<DnsName> {
+    pub(super) fn parent_zone(&self, name: &DnsName) -> Option<DnsName> {
         let declared = self.listed.zones.iter().filter(|zone| zone.declared);
         let mut apexes = declared.filter_map(|zone| zone.zone.parse::<DnsName>().ok());
         apexes.find(|apex| apex != name && name.is_within(apex))

@@ -107,7 +107,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     };
     let results = Box::pin(submit::submit(&client, &documents, &mut options)).await?;
     let applied = results.applied();
-    let deleted = report::deleted(&results);
+    let deleted = report::pruned_objects(&results);
     let stopped = partial_failure::failure(&results, &documents, validate_only);
     let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
     let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);

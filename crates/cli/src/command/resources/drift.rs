@@ -66,5 +66,5 @@ fn list_page(answer: &pb::ListDriftResponse) -> Page {
         ]);
     }
     let page = Page::new(data::of(answer));
-    page.table_or(table, "no drift")
+    page.table_or_placeholder(table, "no drift")
 }

@@ -158,7 +158,7 @@ fn page(freezes: &[(Resource, u64)], now: Timestamp) -> Page {
         let traffic = if freeze.traffic { ", traffic" } else { "" };
         table.row([
             resource.name.as_str().into(),
-            Cell::new(time_windows::state(resource, now)).with_csv(&standing),
+            Cell::new(time_windows::state(resource, now)).with_csv_value(&standing),
             format!("{}{traffic}", freeze.risk.label()).into(),
             time_windows::listed(&freeze.matchers).into(),
             freeze.reason.as_str().into(),

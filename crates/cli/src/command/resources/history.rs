@@ -291,7 +291,7 @@ async fn list_pending(client: &Client, session: &Session) -> Outcome {
     }
     let data: Vec<Value> = changes.iter().map(told::of).collect();
     let page = Page::new(json!({ "changes": data }));
-    let page = page.table_or(table, "no pending changes");
+    let page = page.table_or_placeholder(table, "no pending changes");
     session.finish(&page)
 }
 

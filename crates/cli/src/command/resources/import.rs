@@ -111,7 +111,7 @@ pub(crate) fn run(source: &Source, session: &Session) -> Outcome {
     let mut paths = Vec::new();
     for path in &args.files {
         if matches!(source, Source::Gatus(_)) && path.is_dir() {
-            paths.extend(gatus::files_in(path)?);
+            paths.extend(gatus::list_config_files(path)?);
         } else {
             paths.push(path.clone());
         }

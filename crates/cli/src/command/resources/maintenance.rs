@@ -133,7 +133,7 @@ fn page(windows: &[(Resource, u64)], now: Timestamp) -> Page {
             window.effects.iter().map(|effect| effect.label().to_owned()).collect();
         table.row([
             resource.name.as_str().into(),
-            Cell::new(time_windows::state(resource, now)).with_csv(&standing),
+            Cell::new(time_windows::state(resource, now)).with_csv_value(&standing),
             time_windows::listed(&effects).into(),
             time_windows::listed(&window.matchers).into(),
             window.reason.as_str().into(),

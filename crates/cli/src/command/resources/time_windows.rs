@@ -200,7 +200,7 @@ pub(crate) fn data(resource: &Resource, revision: u64, standing: &str) -> Value 
 /// A page with a table of declarations; with other words if there are none.
 pub(crate) fn page(kind: ResourceKind, table: Table, entries: Vec<Value>, nothing: &str) -> Page {
     let page = Page::new(json!({ "kind": kind.label(), "entries": entries }));
-    page.table_or(table, nothing)
+    page.table_or_placeholder(table, nothing)
 }
 
 /// Describes whether a window, freeze or silence is active or scheduled.

@@ -82,7 +82,7 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         Args::Ttl(args) => return ttl::run(args, session).await,
         Args::Dump(args) => {
             let zone = args.zone.map(|zone| zone.to_string()).unwrap_or_default();
-            dump_page(&dump(&mut session.client_of_named_agents()?, &zone).await?)
+            dump_page(&dump(&mut session.client_for_named_agents()?, &zone).await?)
         }
     };
     session.finish(&page)

@@ -131,7 +131,9 @@ async fn list(args: &StaleArgs, session: &Session) -> Result<(), Failure> {
         table.row([key.name.as_str().into(), key.algorithm.as_str().into()]);
     }
     let page = Page::new(json::of(&answer));
-    session.out.page(&page.table_or(table, "no TSIG keys; add one with `holdfast tsig add NAME`"))
+    session.out.page(
+        &page.table_or_placeholder(table, "no TSIG keys; add one with `holdfast tsig add NAME`"),
+    )
 }
 
 async fn remove(name: &DnsName, session: &Session) -> Result<(), Failure> {

@@ -38,7 +38,7 @@ pub(crate) struct Args {
 
 /// Waits, for as long as `--timeout` says.
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
-    let client = if args.all { session.client()? } else { session.client_of_named_agents()? };
+    let client = if args.all { session.client()? } else { session.client_for_named_agents()? };
     let until = Instant::now() + client.timeout();
     let group = client.group().unwrap_or(GLOBAL_NAME).to_owned();
     let index = args.index;

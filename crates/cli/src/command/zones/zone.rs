@@ -126,7 +126,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
 /// Creates an empty zone. Errors: it exists, and would lose its records.
 async fn create(args: &CreateArgs, session: &Session) -> Outcome {
     let name = &args.zone;
-    let zone = name_servers::empty(name).map_err(|failure| failure.instead("correct the name"))?;
+    let zone =
+        name_servers::empty_zone(name).map_err(|failure| failure.instead("correct the name"))?;
     let client = args.note.on(session.client()?).await?;
     // Revision 0 only creates.
     match apply::declare_if(&client, &Manifest::Zone(zone), Some(0), &args.note, session).await {
@@ -176,7 +177,7 @@ fn list_page(answer: &pb::ListZonesResponse) -> Page {
         ]);
     }
     let page = Page::new(json::of(answer))
-        .table_or(table, "no zones; create one with `holdfast zone create NAME`");
+        .table_or_placeholder(table, "no zones; create one with `holdfast zone create NAME`");
     if answer.zones.is_empty() {
         return page;
     }

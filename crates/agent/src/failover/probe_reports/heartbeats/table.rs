@@ -136,7 +136,7 @@ impl Table {
 }
 
 /// Whether a generation, which is the time of its recovery, has just begun.
-pub(super) fn is_recent(generation: u64, now: Timestamp) -> bool {
+pub(super) fn is_recent_generation(generation: u64, now: Timestamp) -> bool {
     generation != 0 && now < Timestamp(generation) + RECENT_RECOVERY
 }
 
@@ -294,8 +294,11 @@ mod tests {
         table.last.insert(target(), Beat { at: begun, through: AGENT, is_failing: false });
         assert_eq!(status(&table, begun + TTL), HeartbeatStatus::Silent, "it had found one");
 
-        assert!(is_recent(5, Timestamp(5) + CLIENT_RECONNECT_TIME));
-        assert!(!is_recent(5, Timestamp(5) + RECENT_RECOVERY) && !is_recent(0, Timestamp(5)));
+        assert!(is_recent_generation(5, Timestamp(5) + CLIENT_RECONNECT_TIME));
+        assert!(
+            !is_recent_generation(5, Timestamp(5) + RECENT_RECOVERY)
+                && !is_recent_generation(0, Timestamp(5))
+        );
     }
 
     #[test]

@@ -246,7 +246,7 @@ fn no_revocation_ends_the_quorum_of_a_region() {
 fn the_ca_of_an_unfinished_rotation_is_reported() {
     let dir = directory(100);
     let store = Store(dir.path());
-    let abandoned = || rotate::abandoned_authorities(store).expect("readable");
+    let abandoned = || rotate::abandoned_ca_warnings(store).expect("readable");
     take(store, Step::Begin, 100).expect("possible");
     assert!(abandoned().is_empty());
 

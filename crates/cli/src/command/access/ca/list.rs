@@ -56,7 +56,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
         expires_at_ms: one.until_ms,
         ..pb::CertificateInfo::default()
     });
-    for info in usage.certificates().cloned().chain(usage.recorded()).chain(revoked) {
+    for info in usage.certificates().cloned().chain(usage.recorded_certificates()).chain(revoked) {
         if rows.iter().all(|row| row.info.serial != info.serial) {
             rows.push(Row { info, file: String::new(), is_marked: false });
         }

@@ -180,7 +180,7 @@ fn revocation(
 }
 
 /// Returns the holders that `NAME` or `ROLE:NAME` means. Only the latter may be unknown.
-fn holders_named(
+fn resolve_holders(
     name: &str,
     known: &[pb::CertificateInfo],
     logic_version: u32,
@@ -250,12 +250,12 @@ fn choose(args: &Args, usage: &Usage, authorities: &[CertificateFacts]) -> Resul
         serials.push(one.facts.serial.clone());
         filed.push(one.facts);
     }
-    let shown = usage.certificates().cloned().chain(usage.recorded());
+    let shown = usage.certificates().cloned().chain(usage.recorded_certificates());
     let known: Vec<pb::CertificateInfo> =
         filed.iter().map(|one| one.info(None)).chain(shown).collect();
     let mut holders = BTreeSet::new();
     for name in &args.name {
-        holders.extend(holders_named(name, &known, usage.logic_version)?);
+        holders.extend(resolve_holders(name, &known, usage.logic_version)?);
     }
     let is_named =
         |one: &&pb::CertificateInfo| serials.contains(&one.serial) || holders.contains(&one.holder);

@@ -134,7 +134,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     if step == next && step != Step::Begin && !args.unchecked {
         await_safety(args, session, step).await?;
     }
-    let abandoned = if step == Step::Finish { abandoned_authorities(store)? } else { Vec::new() };
+    let abandoned = if step == Step::Finish { abandoned_ca_warnings(store)? } else { Vec::new() };
     let (done, reissued) = take(store, step, args.days)?;
     let (table, renewed) = reissued.unzip();
     let mut page = Page::new(data(next_step(store)?, &renewed.unwrap_or_default()));
@@ -147,7 +147,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
 /// Returns a warning for each trusted CA that an earlier, unfinished rotation created.
 ///
 /// It is not dropped, because clients may hold certificates from it.
-pub(super) fn abandoned_authorities(store: Store<'_>) -> Result<Vec<String>, Failure> {
+pub(super) fn abandoned_ca_warnings(store: Store<'_>) -> Result<Vec<String>, Failure> {
     let Authorities { old, new } = authorities(store)?;
     let bundle = read(&store.0.join("ca.pem"))?;
     let abandoned = (1..).zip(&bundle).filter(|(_, it)| **it != new && it.is_endorsed_by(&old));

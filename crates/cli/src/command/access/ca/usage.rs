@@ -84,8 +84,8 @@ impl Usage {
     }
 
     /// Every certificate that the cluster has recorded, including replaced ones.
-    pub(super) fn recorded(&self) -> impl Iterator<Item = pb::CertificateInfo> {
-        self.known.certificates.iter().map(info)
+    pub(super) fn recorded_certificates(&self) -> impl Iterator<Item = pb::CertificateInfo> {
+        self.known.certificates.iter().map(certificate_info)
     }
 
     /// The certificates that agents show, and with which clients last connected.
@@ -134,7 +134,7 @@ fn agent(member: &Member) -> AgentUse {
     }
 }
 
-fn info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
+fn certificate_info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
     pb::CertificateInfo {
         serial: known.serial.clone(),
         fingerprint: String::new(),
@@ -149,7 +149,7 @@ fn info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
 /// The inventory's entry for a client, which outlasts the restart of the agent that saw it.
 fn recorded_client(known: &pb::KnownCertificate) -> Option<pb::SeenClient> {
     (!known.holder.starts_with("agent ")).then(|| pb::SeenClient {
-        certificate: Some(info(known)),
+        certificate: Some(certificate_info(known)),
         connected_at_ms: known.first_used_ms,
         ..Default::default()
     })

@@ -94,11 +94,14 @@ impl<'a> Files<'a> {
 
     /// Returns the configuration of an earlier run. Errors: another configuration, keys or data exist.
     pub(super) fn configured(&self) -> Result<Option<Table>, Failure> {
-        self.configured_except(&[])
+        self.read_config_allowing_files(&[])
     }
 
     /// As [`Self::configured`], but accepts the `supplied` files, which are the command's input.
-    pub(super) fn configured_except(&self, supplied: &[&str]) -> Result<Option<Table>, Failure> {
+    pub(super) fn read_config_allowing_files(
+        &self,
+        supplied: &[&str],
+    ) -> Result<Option<Table>, Failure> {
         let (dir, data) = (self.args.dir.display(), self.args.data_dir.display());
         let refused = |what: String| Failure::error(what).next(self.reset_advice("discard it"));
         if self.path(CONFIG).exists() {
@@ -226,7 +229,7 @@ impl<'a> Files<'a> {
             Failure::usage(format!("these options do not produce a valid configuration: {why}"))
                 .next("correct them, and repeat this command")
         })?;
-        super::trial::retire(self)?;
+        super::trial::stop_and_archive(self)?;
         self.write(CONFIG, &text, CERT_MODE)?;
         Ok(config)
     }

@@ -52,7 +52,7 @@ pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outc
     let cluster =
         config.get("cluster").and_then(|keys| keys.get("id")?.as_str()).unwrap_or_default();
     unchanged("--cluster", args.cluster.as_ref(), cluster)?;
-    super::restore::check_finished(&files, &config)?;
+    super::restore::check_no_interrupted_restore(&files, &config)?;
     let data_dir = data_dir(args, &config);
     let permit = data_dir.join(PERMIT_FILE);
     let was_founded =
@@ -96,7 +96,7 @@ fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Tabl
     let authority = keys::new_authority(cluster)?;
     progress(&format!("creating cluster {cluster} with agent {} at {}", host.name, host.peer.ip()));
     files.begin(&[])?;
-    let mut config = install(files, &host, &keys::generate(files, &authority)?)?;
+    let mut config = install_credentials(files, &host, &keys::generate(files, &authority)?)?;
     let peer = host.peer.to_string();
     let api = host.api.to_string();
     let member = [("name", &host.name), ("region", &host.region), ("peer", &peer), ("api", &api)];
@@ -109,7 +109,7 @@ fn create(args: &InitArgs, files: &Files<'_>, check: CheckConfig) -> Result<Tabl
 }
 
 /// Writes the first host's keys, certificates and context, and returns the start of its configuration.
-pub(super) fn install(
+pub(super) fn install_credentials(
     files: &Files<'_>,
     host: &Host,
     keys: &ClusterKeys,

@@ -57,11 +57,11 @@ pub(super) fn load(dir: &Path) -> Result<ClusterKeys, Failure> {
         let key = OfflineKey::read(read(dir, OVERRIDE_KEY)?.as_bytes());
         overrides = Some(key.map_err(|why| unusable_key_error(dir, OVERRIDE_KEY, why))?.public());
     }
-    Ok(ClusterKeys { authority, trusted, backup: for_backups(dir)?, overrides })
+    Ok(ClusterKeys { authority, trusted, backup: read_backup_keys(dir)?, overrides })
 }
 
 /// Reads the keys that open backups. File modes are not checked, because offline media may have none.
-pub(super) fn for_backups(dir: &Path) -> Result<DecryptionKeys, Failure> {
+pub(super) fn read_backup_keys(dir: &Path) -> Result<DecryptionKeys, Failure> {
     let sealing = SealingKeys::of_text(read(dir, files::SEALING_KEY)?.as_bytes());
     let sealing = sealing
         .ok_or_else(|| unusable_key_error(dir, files::SEALING_KEY, "it is not a sealing key"))?;

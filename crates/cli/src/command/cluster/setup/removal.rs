@@ -27,7 +27,7 @@ pub(super) async fn check(
         ..super::options(files, session)
     };
     // Until it is a member, an agent that reuses a lost host's name is refused like that host.
-    if files.is_unfinished() && is_joining(operator.clone(), id).await.unwrap_or(false) {
+    if files.is_unfinished() && has_open_join_token(operator.clone(), id).await.unwrap_or(false) {
         return Ok(());
     }
     // The operator's certificate outlives a removal, and can be revoked without one.
@@ -52,7 +52,7 @@ pub(super) async fn check(
 }
 
 /// Whether a token with this id is open.
-async fn is_joining(options: Options, id: u64) -> Result<bool, Failure> {
+async fn has_open_join_token(options: Options, id: u64) -> Result<bool, Failure> {
     let client = Session::new(options).client()?;
     let message = pb::GetCredentialsRequest {};
     let known = rpc!(client.call("read the tokens"), credentials.get_credentials(message)).await?;

@@ -46,7 +46,7 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
             .next("add that backup; in a directory, its name must end in .backup")
     })?;
     let files = Files::open(&args.host, "init")?;
-    let config = match files.configured_except(&[files::OFFLINE])? {
+    let config = match files.read_config_allowing_files(&[files::OFFLINE])? {
         Some(config) => check_resumable(&files, &config, &keys).map(|()| config)?,
         None => create(&files, &keys, &global.state, session, check).await?,
     };
@@ -59,7 +59,8 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
     if awaits_data(&seen) {
         session.out.aside(&restore::whole(&options, global, client()?, None).await?);
     } else if let Some(own) = seen.members.iter().find(|member| member.name == host.name)
-        && let Some(report) = restore::earlier_report(&options, global, &client()?, own).await
+        && let Some(report) =
+            restore::finished_restore_report(&options, global, &client()?, own).await
     {
         session.out.aside(&report);
     } else {
@@ -75,14 +76,15 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
     let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
     let (zones, left_out) = zone::serve(&client, &members, &host.name, &glue).await?;
     let token =
-        init::token(&files, &client, other_hosts(&global.state).max(args.hosts - 1)).await?;
+        init::token(&files, &client, remaining_host_count(&global.state).max(args.hosts - 1))
+            .await?;
     let pending = regions::restore::pending(&client).await?;
     files.finish()?;
     let page = init::page(&files, cluster, &host, token.as_ref(), &zones);
     session.finish(
         &page
             .warnings(left_out)
-            .warnings(declared_name_servers(&zones, &global.state))
+            .warnings(declared_name_server_warnings(&zones, &global.state))
             .warnings(pending)
             .warnings(regions::host_change_warnings(&client, &host.region).await),
     )
@@ -99,7 +101,7 @@ pub(super) async fn region(
     let client = super::client(files, session)?;
     if !args.backups.is_empty() {
         progress("this host has joined; restoring its region");
-        let keys = keys::for_backups(args.keys.as_deref().unwrap_or(&files.args.dir))?;
+        let keys = keys::read_backup_keys(args.keys.as_deref().unwrap_or(&files.args.dir))?;
         let backups = read(args, &keys, &seen.cluster)?;
         regions::restore::run(&client, Some(&host.region), &backups, &args.into(), session).await?;
     }
@@ -115,9 +117,9 @@ fn read(
     keys: &DecryptionKeys,
     cluster: &str,
 ) -> Result<BTreeMap<String, Backup>, Failure> {
-    let backups = newest::by_group(&args.backups, keys, cluster)?;
+    let backups = newest::load_by_group(&args.backups, keys, cluster)?;
     for Backup { series, .. } in backups.values() {
-        restore::check_audit(&args.into(), series)?;
+        restore::check_audit_log_complete(&args.into(), series)?;
         let mut needed = series.newest().sealing_keys.iter();
         if let Some(id) = needed.find(|id| keys.sealing.ids().all(|held| held != **id)) {
             return Err(Failure::error(format!("the backup's secrets need sealing key {id}"))
@@ -140,8 +142,10 @@ async fn create(
     check_permissions(state, &host)?;
     // The operator may have put the only copy of the keys there.
     files.begin(&[files::OFFLINE])?;
-    let mut config = init::install(files, &host, keys)?;
-    if let Err(failure) = restore::check_lost(&super::client(files, session)?, state).await {
+    let mut config = init::install_credentials(files, &host, keys)?;
+    if let Err(failure) =
+        restore::check_cluster_is_lost(&super::client(files, session)?, state).await
+    {
         files.begin(&[files::OFFLINE])?;
         files.abandon()?;
         return Err(failure);
@@ -206,7 +210,10 @@ fn check_resumable(files: &Files<'_>, config: &Table, keys: &ClusterKeys) -> Res
 }
 
 /// Errors: a restore was interrupted here, which a plain `init` would overwrite with its defaults.
-pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Failure> {
+pub(super) fn check_no_interrupted_restore(
+    files: &Files<'_>,
+    config: &Table,
+) -> Result<(), Failure> {
     if files.is_unfinished() && is_restore_config(config) {
         return Err(Failure::error("a restore on this host has not finished")
             .next("repeat `holdfast init --restore`"));
@@ -215,7 +222,7 @@ pub(super) fn check_finished(files: &Files<'_>, config: &Table) -> Result<(), Fa
 }
 
 /// Warns of zones that list their name servers, and so still name the lost hosts.
-fn declared_name_servers(zones: &[Zone], state: &State) -> Vec<String> {
+fn declared_name_server_warnings(zones: &[Zone], state: &State) -> Vec<String> {
     let is_declared = |zone: &&Zone| {
         state
             .snapshot()
@@ -234,7 +241,7 @@ fn declared_name_servers(zones: &[Zone], state: &State) -> Vec<String> {
 }
 
 /// The number of joins that give the cluster its former size.
-fn other_hosts(state: &State) -> u32 {
+fn remaining_host_count(state: &State) -> u32 {
     let members = u32::try_from(state.snapshot().membership.members.len()).unwrap_or(u32::MAX);
     members.saturating_sub(1).min(ReusableToken::MOST_USES)
 }

@@ -38,7 +38,7 @@ pub(super) fn is_replaceable(files: &Files<'_>) -> Result<bool, Failure> {
 }
 
 /// Stops the trial agent, if there is one, and sets its data aside.
-pub(super) fn retire(files: &Files<'_>) -> Result<(), Failure> {
+pub(super) fn stop_and_archive(files: &Files<'_>) -> Result<(), Failure> {
     if !is_configured(files) {
         return Ok(());
     }

@@ -46,7 +46,7 @@ pub(super) fn redact_for_replay(record: &Record) -> Option<Record> {
 }
 
 fn redact_resource(mut resource: Resource) -> Option<Resource> {
-    redact::secrets(&mut resource.spec);
+    redact::mask_resource_secrets(&mut resource.spec);
     serde_json::from_value(redact::json(serde_json::to_value(resource).ok()?)).ok()
 }
 
@@ -66,7 +66,7 @@ fn redact_message(message: &mut DynamicMessage) {
 
 fn redact_value(value: &mut Value) {
     match value {
-        Value::String(text) => *text = redact::message(text),
+        Value::String(text) => *text = redact::sanitize_message(text),
         Value::Message(message) => redact_message(message),
         Value::List(values) => values.iter_mut().for_each(redact_value),
         Value::Map(entries) => entries.values_mut().for_each(redact_value),

@@ -29,7 +29,7 @@ pub(super) fn manifest(mut manifest: Manifest) -> Result<Value, Failure> {
                 params.for_each(|(_, value)| *value = SECRET.into());
             }
         }
-        Manifest::Resource(resource) => secrets(&mut resource.spec),
+        Manifest::Resource(resource) => mask_resource_secrets(&mut resource.spec),
         // Its keys are stored apart from it.
         Manifest::Zone(_) => {}
     }
@@ -37,7 +37,7 @@ pub(super) fn manifest(mut manifest: Manifest) -> Result<Value, Failure> {
 }
 
 /// Replaces the values of a resource that can be sealed.
-pub(super) fn secrets(spec: &mut ResourceSpec) {
+pub(super) fn mask_resource_secrets(spec: &mut ResourceSpec) {
     let secrets = spec.secrets().into_iter().filter(|(_, it)| !it.is_empty());
     secrets.for_each(|(_, secret)| *secret = SECRET.into());
 }
@@ -45,7 +45,7 @@ pub(super) fn secrets(spec: &mut ResourceSpec) {
 /// Applies [`text`] to every string, and removes responses, request bodies and the values of parameters.
 pub(super) fn json(value: Value) -> Value {
     match value {
-        Value::String(one) => Value::String(message(&one)),
+        Value::String(one) => Value::String(sanitize_message(&one)),
         Value::Array(list) => list.into_iter().map(json).collect(),
         Value::Object(mut fields) => {
             // Only the failure of a probe and an abstention have both.
@@ -75,13 +75,13 @@ fn field((key, value): (String, Value)) -> (String, Value) {
 }
 
 /// Applies [`text`] to a message, and removes the response that it quotes.
-pub(super) fn message(message: &str) -> String {
+pub(super) fn sanitize_message(message: &str) -> String {
     text(&responses::removed(message))
 }
 
-/// Applies [`message`] to each line of a command's warnings and errors.
+/// Applies [`sanitize_message`] to each line of a command's warnings and errors.
 pub(super) fn lines(output: &str) -> String {
-    output.split('\n').map(message).collect::<Vec<_>>().join("\n")
+    output.split('\n').map(sanitize_message).collect::<Vec<_>>().join("\n")
 }
 
 /// Removes sealed values, the queries of paths, and all of a URL except its scheme and host.

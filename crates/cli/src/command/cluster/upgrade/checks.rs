@@ -114,7 +114,7 @@ fn label(result: &CheckResult) -> (&'static str, Tone) {
     }
 }
 
-pub(super) fn check_row(result: &CheckResult) -> [Cell; 3] {
+pub(super) fn result_row(result: &CheckResult) -> [Cell; 3] {
     let (label, tone) = label(result);
     [
         Cell::new(result.finding.check),

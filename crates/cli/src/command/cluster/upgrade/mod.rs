@@ -74,7 +74,7 @@ fn host(member: &Member) -> &str {
 fn page(survey: &Survey, findings: &[CheckResult]) -> Page {
     let mut table = Table::new(["CHECK", "RESULT", "DETAIL"]);
     for finding in findings {
-        table.row(checks::check_row(finding));
+        table.row(checks::result_row(finding));
     }
     let members = upgrade_order(survey);
     let agents = members.iter().map(|member| {

@@ -31,7 +31,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         .columns(has_leases.then_some("LEASE"));
     let rows: Vec<Value> = entries.iter().flat_map(|it| add(&mut table, it, has_leases)).collect();
     let page = Page::new(json!({ "endpoints": rows }));
-    session.finish(&page.table_or(table, "no endpoints"))
+    session.finish(&page.table_or_placeholder(table, "no endpoints"))
 }
 
 /// Adds the endpoints of a service to the table, and returns them as data.

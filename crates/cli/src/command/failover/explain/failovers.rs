@@ -51,7 +51,7 @@ pub(super) async fn latest(
         let is_whole = changes.next_page_token.is_empty() && changes.pruned.is_empty();
         let none =
             if found.is_some() || is_whole { "none" } else { "none in the recent audit log" };
-        return Ok(describe_from_summary(line, now)
+        return Ok(describe_last_change(line, now)
             .unwrap_or_else(|| (MoveKind::Failover, none.to_owned())));
     };
     let before = pb::AuditFilter { last_sequence: Some(record.sequence), ..filter };
@@ -61,10 +61,7 @@ pub(super) async fn latest(
 }
 
 /// Describes the last change from the agent's summary, for when the audit log does not show it.
-pub(super) fn describe_from_summary(
-    line: &pb::ServiceLine,
-    now: u64,
-) -> Option<(MoveKind, String)> {
+pub(super) fn describe_last_change(line: &pb::ServiceLine, now: u64) -> Option<(MoveKind, String)> {
     let last = line.summary.as_ref()?.last_move.as_ref()?;
     let at = humanize::moment(last.at_ms);
     let age = humanize::since(now, last.at_ms);

@@ -95,7 +95,7 @@ pub(super) async fn page(
     // The rest is still useful where the audit store is broken.
     let last = failovers::latest(client, id, &facts.line, facts.now).await;
     let (last_change_kind, last_failover) = last.unwrap_or_else(|why| {
-        failovers::describe_from_summary(&facts.line, facts.now)
+        failovers::describe_last_change(&facts.line, facts.now)
             .unwrap_or_else(|| (MoveKind::Failover, format!("unknown ({})", why.message())))
     });
     let mut summary = Summary { last_failover, last_change_kind, ..facts.summary(via) };
@@ -196,7 +196,7 @@ impl Facts {
             dns: self.dns(via),
             last_failover: String::new(),
             last_change_kind: MoveKind::Failover,
-            automatic_failover: self.automatic_failover(),
+            automatic_failover: self.describe_automatic_failover(),
             notes: self.notes(),
             next_step: self.next_step(&rows).replace("SERVICE", &self.spec.id),
             endpoints: rows,
@@ -261,7 +261,7 @@ impl Facts {
         text
     }
 
-    fn automatic_failover(&self) -> Option<String> {
+    fn describe_automatic_failover(&self) -> Option<String> {
         if let Some(summary) = &self.line.summary {
             return summary.failover.as_ref().map(|readiness| readiness.text.clone());
         }

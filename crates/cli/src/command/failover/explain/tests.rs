@@ -115,14 +115,14 @@ fn an_older_agent_is_never_reported_as_ready_to_fail_over() {
 #[test]
 fn the_summary_gives_the_last_failover_without_the_audit_log() {
     let mut line = pb::ServiceLine { active: Some("us".into()), ..Default::default() };
-    assert_eq!(super::failovers::describe_from_summary(&line, 3000), None);
+    assert_eq!(super::failovers::describe_last_change(&line, 3000), None);
     line.summary.get_or_insert_default().last_move = Some(pb::MoveSummary {
         at_ms: 1000,
         former_pool: Some("eu".into()),
         text: "a serving endpoint went down".into(),
         ..Default::default()
     });
-    let (_, text) = super::failovers::describe_from_summary(&line, 3000).expect("a failover");
+    let (_, text) = super::failovers::describe_last_change(&line, 3000).expect("a failover");
     assert!(text.ends_with("(age 2.0s): a serving endpoint went down"), "{text}");
 }
 

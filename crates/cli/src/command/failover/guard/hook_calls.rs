@@ -36,7 +36,7 @@ const REFUSED_PAUSE: Duration = Duration::from_secs(1);
 /// Time that a claim may take before it shortens the attempt.
 const CLAIM_WITHIN: Duration = Duration::from_secs(1);
 
-type Changes = tonic::Streaming<pb::WatchGuardCallsResponse>;
+type GuardCallStream = tonic::Streaming<pb::WatchGuardCallsResponse>;
 
 /// A guard's hook, and its connection to the cluster.
 pub(super) struct HookRunner<'a> {
@@ -70,7 +70,7 @@ impl<'a> HookRunner<'a> {
                     running.remove(&id);
                     continue;
                 }
-                calls = self.calls_other_than(known) => calls,
+                calls = self.await_changed_calls(known) => calls,
             };
             for (id, attempt) in &running {
                 if !calls.iter().any(|call| call.id == *id) {
@@ -88,11 +88,11 @@ impl<'a> HookRunner<'a> {
     }
 
     /// Waits until the ids of the open calls differ from these.
-    async fn calls_other_than(&self, known: Vec<u64>) -> Vec<pb::GuardCall> {
+    async fn await_changed_calls(&self, known: Vec<u64>) -> Vec<pb::GuardCall> {
         let mut is_logged = false;
         loop {
             match self.watch().await {
-                Ok(changes) => match first_difference(changes, &known).await {
+                Ok(changes) => match next_changed_calls(changes, &known).await {
                     Some(calls) => return calls,
                     None => is_logged = false,
                 },
@@ -108,7 +108,7 @@ impl<'a> HookRunner<'a> {
         }
     }
 
-    async fn watch(&self) -> Result<Changes, Failure> {
+    async fn watch(&self) -> Result<GuardCallStream, Failure> {
         let client = self.client.apart();
         let message = pb::WatchGuardCallsRequest {
             service: self.args.service.to_string(),
@@ -193,7 +193,10 @@ impl<'a> HookRunner<'a> {
 }
 
 /// Returns the first calls whose ids differ from these; `None` once the watch has ended.
-async fn first_difference(mut changes: Changes, known: &[u64]) -> Option<Vec<pb::GuardCall>> {
+async fn next_changed_calls(
+    mut changes: GuardCallStream,
+    known: &[u64],
+) -> Option<Vec<pb::GuardCall>> {
     let opened = Instant::now();
     while let Ok(Ok(Some(change))) =
         timeout_at(opened + AGENT_RESPONSE_TIMEOUT, changes.message()).await

@@ -57,5 +57,5 @@ pub(super) async fn list(only: Option<&ServiceId>, session: &Session) -> Outcome
     let page = Page::new(json!({ "agents": states, "silent": silent }));
     let page = page
         .warnings(silent.iter().map(|name| format!("{name} did not report its offline overrides")));
-    session.finish(&page.table_or(table, "no active offline overrides"))
+    session.finish(&page.table_or_placeholder(table, "no active offline overrides"))
 }

@@ -82,7 +82,7 @@ fn answer(one: &AnswerMove) -> String {
 
 fn answer_cell(one: Option<&AnswerMove>, tone: Tone) -> Cell {
     let Some(one) = one else { return Cell::toned("-", tone) };
-    Cell::toned(answer(one), tone).with_csv(&humanize::selection(Some(&one.to.to_proto())))
+    Cell::toned(answer(one), tone).with_csv_value(&humanize::selection(Some(&one.to.to_proto())))
 }
 
 fn cause_cell(cause: Cause) -> Cell {
@@ -94,7 +94,7 @@ fn cause_cell(cause: Cause) -> Cell {
         Cause::Judged => "health check",
         Cause::Load => "load",
     };
-    Cell::new(text).with_csv(cause.label())
+    Cell::new(text).with_csv_value(cause.label())
 }
 
 fn move_data(one: &AnswerMove) -> Value {
@@ -129,7 +129,7 @@ fn row(id: &ServiceId, (was, would): MovePair<'_>) -> Option<[Cell; 5]> {
     let tone = if was.is_some() && would.is_some() { Tone::Plain } else { Tone::Warn };
     let replayed = match (would, was.and_then(|was| was.brake)) {
         (None, Some(reason)) => Cell::toned(format!("blocked: {}", reason.explanation()), tone)
-            .with_csv(&format!("- (held by {})", reason.label())),
+            .with_csv_value(&format!("- (held by {})", reason.label())),
         _ => answer_cell(would, tone),
     };
     Some([

@@ -74,7 +74,7 @@ pub(crate) struct Args {
 
 /// Creates the service. Errors: a different service of this name exists.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let mut document = args.document(Defaults::Current, &[])?;
+    let mut document = args.build_manifest(Defaults::Current, &[])?;
     if args.dry_run {
         return Box::pin(print_manifest(args, session)).await;
     }
@@ -88,7 +88,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
         let pools = stored.iter().filter_map(|entry| entry.spec.as_ref()).flat_map(|it| &it.pools);
         let regions: Vec<_> =
             pools.filter_map(|it| it.region.clone().filter(|region| *region == it.name)).collect();
-        document = matching_document(args, &regions, &mut client, session).await?;
+        document = manifest_matching_stored_service(args, &regions, &mut client, session).await?;
     } else {
         let mut defaults = Defaults::Current;
         if fetch_cluster(&owner, false).await?.value.logic_version < FAILURE_RATIO {
@@ -97,14 +97,14 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             );
             defaults = Defaults::WithoutFailureRatio;
         }
-        document = args.document(defaults, &cluster_regions(&client).await?)?;
+        document = args.build_manifest(defaults, &cluster_regions(&client).await?)?;
     }
     let client = args.note.on(client.apart()).await?;
     // Revision 0 only creates, so a concurrent change is never overwritten.
     let condition = revision.or(Some(0));
     let exit = apply::declare_if(&client, &document, condition, &args.note, session).await?;
     if revision.is_none() && matches!(session.out.format, Format::Table | Format::Wide) {
-        Box::pin(report_check(args, &owner, &document)).await;
+        Box::pin(print_check_report(args, &owner, &document)).await;
     }
     Ok(exit)
 }
@@ -128,15 +128,17 @@ async fn print_manifest(args: &Args, session: &Session) -> Outcome {
         }
     }
     match session.out.format {
-        Format::Json => {
-            export::print(session, &args.document(Defaults::Current, &regions)?, Language::Json)
-        }
+        Format::Json => export::print(
+            session,
+            &args.build_manifest(Defaults::Current, &regions)?,
+            Language::Json,
+        ),
         _ => session.out.raw(&args.manifest(Defaults::Current, &regions)).map(|()| Exit::Success),
     }
 }
 
 /// Returns the variant that equals the stored service, so that the command stays repeatable across upgrades.
-async fn matching_document(
+async fn manifest_matching_stored_service(
     args: &Args,
     regions: &[String],
     client: &mut Client,
@@ -144,7 +146,7 @@ async fn matching_document(
 ) -> Result<Manifest, Failure> {
     let mut differences = Vec::new();
     for defaults in [Defaults::Current, Defaults::WithoutFailureRatio, Defaults::Legacy] {
-        let document = args.document(defaults, regions)?;
+        let document = args.build_manifest(defaults, regions)?;
         let (page, differs) = diff::compared(client, std::slice::from_ref(&document)).await?;
         if differs {
             differences.push(page);
@@ -163,7 +165,7 @@ async fn matching_document(
 }
 
 /// Prints the limits of the new service's check, and its first results.
-async fn report_check(args: &Args, owner: &Client, document: &Manifest) {
+async fn print_check_report(args: &Args, owner: &Client, document: &Manifest) {
     if args.check.is_tcp() {
         output::note(TCP_NOTE);
     }
@@ -190,7 +192,7 @@ fn parsed(id: &ServiceId, text: &str) -> Result<Manifest, Failure> {
 }
 
 impl Args {
-    fn document(&self, defaults: Defaults, regions: &[String]) -> Result<Manifest, Failure> {
+    fn build_manifest(&self, defaults: Defaults, regions: &[String]) -> Result<Manifest, Failure> {
         parsed(&self.service, &self.manifest(defaults, regions))
     }
 
@@ -285,7 +287,7 @@ mod tests {
                 "create shop --dns shop.test --check {check} --pool eu=192.0.2.1,2001:db8::1,192.0.2.2:8"
             );
             let Line { args } = Line::parse_from(line.split(' '));
-            let ports: Option<Vec<u16>> = match args.document(Defaults::Current, &[]) {
+            let ports: Option<Vec<u16>> = match args.build_manifest(Defaults::Current, &[]) {
                 Ok(Manifest::Service(service)) => {
                     Some(service.endpoints().map(|(_, endpoint)| endpoint.port).collect())
                 }

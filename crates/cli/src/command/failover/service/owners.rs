@@ -71,7 +71,7 @@ fn page(services: &[Service], now: Timestamp) -> Page {
         }));
     }
     let page = Page::new(json!({ "services": Value::from(rows) })).warnings(warnings);
-    page.table_or(table, "no services")
+    page.table_or_placeholder(table, "no services")
 }
 
 #[cfg(test)]

@@ -85,7 +85,7 @@ async fn plan(
     for service in &services {
         let id = &service.id;
         // Separate dry runs would each count on the other endpoint to keep serving.
-        if host.endpoints_in(service).len() > 1 {
+        if host.matching_endpoints(service).len() > 1 {
             return Err(one_by_one(format!("service {id} has several endpoints at that address")));
         }
         // Derived from the name, so that a retry with --request-id survives a new service.
@@ -111,8 +111,9 @@ async fn services_using_host(host: Host, client: &Client) -> Result<Vec<Service>
         let declared = declared.map_err(|failure| failure.fact("group:", name))?;
         let named = declared.iter().filter(|service| service.host_names().next().is_some());
         with_host_names.extend(named.map(|service| service.id.to_string()));
-        services
-            .extend(declared.into_iter().filter(|service| !host.endpoints_in(service).is_empty()));
+        services.extend(
+            declared.into_iter().filter(|service| !host.matching_endpoints(service).is_empty()),
+        );
     }
     if !with_host_names.is_empty() {
         let names = humanize::first(&with_host_names, 5);
@@ -128,7 +129,7 @@ async fn services_using_host(host: Host, client: &Client) -> Result<Vec<Service>
 fn commands_per_endpoint(verb: &str, host: Host, services: &[Service]) -> String {
     let mut commands = Vec::new();
     for service in services {
-        for endpoint in host.endpoints_in(service) {
+        for endpoint in host.matching_endpoints(service) {
             commands.push(format!("holdfast {verb} {} endpoint/{}", service.id, endpoint.name));
         }
     }

@@ -27,7 +27,7 @@ impl Host {
     }
 
     /// The endpoints of a service that are declared with this address.
-    pub(super) fn endpoints_in(self, service: &Service) -> Vec<&Endpoint> {
+    pub(super) fn matching_endpoints(self, service: &Service) -> Vec<&Endpoint> {
         let endpoints = service.endpoints().map(|(_, endpoint)| endpoint);
         endpoints
             .filter(|endpoint| endpoint.address == Address::Ip(self.ip))
@@ -97,7 +97,7 @@ impl Target {
     pub(super) fn resolve(&self, service: &Service) -> Result<Scope, Failure> {
         let found = match self {
             Self::Name(scope) => return Ok(scope.resolve(service)?),
-            Self::Host(host) => host.endpoints_in(service),
+            Self::Host(host) => host.matching_endpoints(service),
         };
         let count = match found[..] {
             [endpoint] => return Ok(Scope::Endpoint(endpoint.name.clone())),

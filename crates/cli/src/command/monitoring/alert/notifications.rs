@@ -71,7 +71,7 @@ fn page(answer: &pb::ListNotificationsResponse, now: u64) -> Page {
         )
     });
     let page = Page::new(json::of(answer)).warnings(dropped);
-    page.table_or(table, "all notifications have been delivered")
+    page.table_or_placeholder(table, "all notifications have been delivered")
 }
 
 fn state(one: &pb::Notification) -> Cell {

@@ -69,7 +69,7 @@ pub(super) fn runs(answer: &pb::ListDrillsResponse, now: u64) -> Page {
         ]);
     }
     let page = Page::new(json::of(answer));
-    page.table_or(table, "no drill has run")
+    page.table_or_placeholder(table, "no drill has run")
 }
 
 /// Returns the services that are overdue, or all that need drills, the most important first.
@@ -90,7 +90,7 @@ pub(super) fn overdue(answer: pb::ListDrillsResponse, all: bool, now: u64) -> Pa
         ]);
     }
     let page = Page::new(json::of(&answer));
-    page.table_or(table, "no service is overdue")
+    page.table_or_placeholder(table, "no service is overdue")
 }
 
 #[cfg(test)]

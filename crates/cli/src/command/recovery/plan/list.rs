@@ -20,5 +20,7 @@ pub(super) async fn run(stale: bool, session: &Session) -> Outcome {
         table.row(fields.map(shown).into_iter().chain([steps.join(", ")]).map(Cell::new));
     }
     let page = Page::new(json!({ "kind": kind.label(), "entries": plans }));
-    session.finish(&page.table_or(table, "no plans; create one with `holdfast apply -f FILE`"))
+    session.finish(
+        &page.table_or_placeholder(table, "no plans; create one with `holdfast apply -f FILE`"),
+    )
 }

@@ -35,7 +35,7 @@ pub(super) fn list(answer: &pb::ListRunsResponse, none: &str) -> Page {
     }
     let standing = answer.runs.iter().filter(|run| run.needs_person).take(MOST_NAMED);
     let page = Page::new(json::of(answer)).warnings(standing.map(open_line));
-    page.table_or(table, none)
+    page.table_or_placeholder(table, none)
 }
 
 /// Returns the lines about open runs in `holdfast status`; those that need a person come first.

@@ -19,21 +19,21 @@ use crate::manifest::Manifest;
 use crate::output::{Page, SECRET, json as told};
 
 /// An object that was pruned, or would be.
-pub(super) struct Deleted {
+pub(super) struct PrunedObject {
     key: String,
     warnings: Vec<String>,
 }
 
-pub(super) fn deleted(report: &Report) -> Vec<Deleted> {
+pub(super) fn pruned_objects(report: &Report) -> Vec<PrunedObject> {
     let results = report.surplus.iter().zip(&report.deletions);
     let deleted = results.filter_map(|(key, sent)| {
-        Some(Deleted { key: key.to_string(), warnings: sent.clone()?.ok()? })
+        Some(PrunedObject { key: key.to_string(), warnings: sent.clone()?.ok()? })
     });
     deleted.collect()
 }
 
 /// Returns the deletions as lines and as data.
-fn deletions(deleted: &[Deleted], validate_only: bool) -> (Vec<String>, Vec<Value>) {
+fn deletions(deleted: &[PrunedObject], validate_only: bool) -> (Vec<String>, Vec<Value>) {
     let what = if validate_only { "would be deleted" } else { "deleted" };
     let lines = deleted.iter().map(|one| format!("{} {what}", one.key)).collect();
     let data = deleted.iter().map(|one| {
@@ -51,7 +51,7 @@ fn deletions(deleted: &[Deleted], validate_only: bool) -> (Vec<String>, Vec<Valu
 /// What came of a run, with how long its changes wait for a confirmation.
 pub(super) fn page(
     applied: &[Applied],
-    deleted: &[Deleted],
+    deleted: &[PrunedObject],
     validate_only: bool,
     trial: Option<&Trial>,
 ) -> Page {

@@ -39,7 +39,7 @@ pub(super) async fn submit(
         Err(failure) => return Err(failure),
     };
     options.has_sessions = seen.logic_version >= MANIFEST_API;
-    let is_large = documents.iter().map(size).sum::<usize>() >= LARGE_APPLY;
+    let is_large = documents.iter().map(manifest_size).sum::<usize>() >= LARGE_APPLY;
     let progress =
         is_large.then(|| Progress::start(format!("sent 0 of {} resources", documents.len())));
     let show = |phase: Phase, done: usize| {
@@ -72,7 +72,7 @@ pub(super) async fn submit(
     }
 }
 
-fn size(document: &Manifest) -> usize {
+fn manifest_size(document: &Manifest) -> usize {
     if let Manifest::Zone(zone) = document { 1 + zone.records.len() } else { 1 }
 }
 

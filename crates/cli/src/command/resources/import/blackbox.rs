@@ -264,7 +264,7 @@ fn http(options: &Node, target: &Target) -> Value {
     } else {
         set(&mut check, "reject_tls", rejects_tls.then_some(true));
     }
-    http_versions(&mut check, options, target);
+    convert_http_versions(&mut check, options, target);
     let body_rules = ["fail_if_body_matches_regexp", "fail_if_body_not_matches_regexp"];
     let reads_body = body_rules.into_iter().any(|key| options.at(key).is_some());
     for code in options.items("valid_status_codes").iter().filter_map(Node::as_number::<u16>) {
@@ -280,7 +280,7 @@ fn http(options: &Node, target: &Target) -> Value {
     check
 }
 
-fn http_versions(check: &mut Value, options: &Node, target: &Target) {
+fn convert_http_versions(check: &mut Value, options: &Node, target: &Target) {
     let offers_http2 = options.flag("enable_http2") != Some(false) && target.is_secure();
     options.ignore_if("enable_http3", "false");
     let Some(list) = options.at("valid_http_versions") else { return };
@@ -359,7 +359,7 @@ fn regex(node: &Node) -> Option<GoPattern<'_>> {
 }
 
 /// Converts a pattern for DNS records, whose first fields the exporter separates by tabs.
-fn record_pattern(node: &Node) -> Option<String> {
+fn convert_record_pattern(node: &Node) -> Option<String> {
     let mut pattern = regex(node)?;
     // After a tab or a quote, a space is taken to be part of the record's data.
     if let Some((before, _)) = node.peek()?.split_once(' ')
@@ -495,7 +495,7 @@ fn dns(options: &Node) -> Value {
     for section in ["answer", "authority", "additional"] {
         let Some(rules) = options.at(&format!("validate_{section}_rrs")) else { continue };
         let patterns = |rule: &str| -> Vec<String> {
-            rules.items(rule).iter().filter_map(record_pattern).collect()
+            rules.items(rule).iter().filter_map(convert_record_pattern).collect()
         };
         for (rule, operator) in [
             ("fail_if_matches_regexp", "!matches"),

@@ -143,7 +143,7 @@ pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
         .then_some(ASSUMED_SCRAPE_TIMEOUT);
     let mut differences = Vec::new();
     for rule in specific.iter().chain(assumption).chain(EVERY_SOURCE) {
-        let affected = manifests.iter().filter(|manifest| is_affected(manifest, rule));
+        let affected = manifests.iter().filter(|manifest| matches_rule(manifest, rule));
         let names = affected.filter_map(|manifest| manifest["metadata"]["name"].as_str());
         let services: Vec<String> = names.map(str::to_owned).collect();
         if !services.is_empty() {
@@ -153,7 +153,7 @@ pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
     differences
 }
 
-fn is_affected(manifest: &Value, rule: &DifferenceRule) -> bool {
+fn matches_rule(manifest: &Value, rule: &DifferenceRule) -> bool {
     array_items(&manifest["spec"]["checks"]).any(|check| {
         let steps = array_items(&check["steps"]).chain(array_items(&check["cleanup"]));
         steps.chain([check]).any(rule.affects)

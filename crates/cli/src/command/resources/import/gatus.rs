@@ -35,7 +35,7 @@ type Converter = fn(&Node) -> Converted;
 type Context<'a> = [(&'a str, String)];
 
 /// Returns the files that Gatus reads from a directory, in its order.
-pub(super) fn files_in(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+pub(super) fn list_config_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
     let mut files = Vec::new();
     let mut pending = vec![directory.to_owned()];
     while let Some(current) = pending.pop() {
@@ -129,7 +129,7 @@ fn external(entry: &Node) -> Converted {
     Ok(("192.0.2.1:80".into(), vec![check]))
 }
 
-fn interval(entry: &Node, default: Duration) -> Duration {
+fn interval_or_default(entry: &Node, default: Duration) -> Duration {
     let interval = entry.duration("interval").unwrap_or(default);
     if interval > MAX_INTERVAL {
         entry.change("its interval is lowered to one day");
@@ -148,9 +148,9 @@ fn endpoint(entry: &Node) -> Converted {
     let Implied { limit, decided_within, domain_days } =
         conditions::convert(entry, &target, &mut check, &[])?;
     let timeout = given.unwrap_or(TIMEOUT).min(limit.unwrap_or(Duration::MAX));
-    let interval = interval(entry, INTERVAL);
+    let interval = interval_or_default(entry, INTERVAL);
     let is_long_enough =
-        decided_within.is_some_and(|time| time <= request::fitted_timeout(interval, timeout));
+        decided_within.is_some_and(|time| time <= request::clamp_timeout(interval, timeout));
     if !request::timing(&mut check, interval, timeout) && !is_long_enough {
         entry.change(LONG_TIMEOUT);
     }
@@ -200,7 +200,7 @@ fn suite(entry: &Node) -> Converted {
         push(&mut check[if is_cleanup { "cleanup" } else { "steps" }], request);
         step.omit_key("alerts", ALERTS);
     }
-    let interval = interval(entry, SUITE_INTERVAL);
+    let interval = interval_or_default(entry, SUITE_INTERVAL);
     let timeout = entry.duration("timeout").unwrap_or(SUITE_TIMEOUT);
     if !request::timing(&mut check, interval, timeout) {
         entry.change(LONG_TIMEOUT);
@@ -309,7 +309,7 @@ fn query_name(entry: &Node) -> Option<String> {
 }
 
 /// Adds a header that Gatus sends unless the entry has its own.
-fn default_header(check: &mut Value, entry: &Node, name: &str, value: &str) {
+fn add_default_header(check: &mut Value, entry: &Node, name: &str, value: &str) {
     if !entry.entries("headers").iter().any(|own| own.key.eq_ignore_ascii_case(name)) {
         header(check, name, value);
     }
@@ -320,14 +320,14 @@ fn http(entry: &Node, target: &Target, context: &Context<'_>) -> Value {
     let mut body = body(entry, context);
     if entry.flag("graphql") == Some(true) {
         body = Some(json!({"query": body.unwrap_or_default()}).to_string());
-        default_header(&mut check, entry, "Content-Type", "application/json");
+        add_default_header(&mut check, entry, "Content-Type", "application/json");
     }
     for one in entry.entries("headers") {
         one.value().into_iter().for_each(|it| header(&mut check, &one.key, &fill(it, context)));
     }
     if target.scheme.starts_with("ws") {
         check["websocket"] = true.into();
-        default_header(&mut check, entry, "Origin", "http://localhost/");
+        add_default_header(&mut check, entry, "Origin", "http://localhost/");
         set(&mut check, "dialogue", body.map(|body| json!([{"send": body}])));
         return check;
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use self::layout::{Layout, Member, Order, PLUGINS, Rule, resources};
+use self::layout::{GeoRule, Layout, Member, PLUGINS, PoolOrder, resources};
 use super::draft::{Draft, address};
 use super::names::{Names, slug};
 use super::request::{self, LONG_TIMEOUT};
@@ -50,7 +50,7 @@ fn service<'a>(
         return Err("it has no datacenters".into());
     }
     let mut draft = Draft::new(resource, &resource.key);
-    draft.spec["checks"] = checks(resource, &layout, types)?.into();
+    draft.spec["checks"] = convert_checks(resource, &layout, types)?.into();
     let port = draft.spec["checks"][0]["port"].as_u64().and_then(|port| port.try_into().ok());
     // The order in which pools are created is their priority.
     for pool in &order.default {
@@ -80,7 +80,7 @@ fn service<'a>(
 }
 
 /// Returns the policy for datacenters; null if plain failover expresses it.
-fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: Order) -> Value {
+fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: PoolOrder) -> Value {
     let then = layout.members.iter().any(|member| member.weight.is_some()).then_some("weighted");
     let mut pools = BTreeSet::new();
     let mut unweighted = layout.members.iter().filter(|member| member.weight.is_none());
@@ -101,7 +101,7 @@ fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: Order) -> 
         pools.iter().map(|pool| draft.pool(pool)["name"].clone()).collect()
     };
     let mut rules = Vec::new();
-    for Rule { key, places, pools } in order.rules {
+    for GeoRule { key, places, pools } in order.rules {
         rules.push(json!({"match": {key: places}, "pools": named(&pools)}));
     }
     rules.push(json!({"pools": named(&order.default)}));
@@ -109,7 +109,11 @@ fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: Order) -> 
 }
 
 /// Returns the checks of the first addresses that are monitored.
-fn checks(resource: &Node, layout: &Layout<'_>, types: &[&Node]) -> Result<Vec<Value>, String> {
+fn convert_checks(
+    resource: &Node,
+    layout: &Layout<'_>,
+    types: &[&Node],
+) -> Result<Vec<Value>, String> {
     let Some((_, names)) = layout.monitors.iter().find(|(_, names)| !names.is_empty()) else {
         resource.change(
             "it is not monitored, but every service needs a check, so TCP port 80 is probed",

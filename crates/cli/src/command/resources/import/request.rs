@@ -197,14 +197,14 @@ pub(super) fn pointer(path: &str) -> Option<String> {
 
 /// Sets the interval and the timeout. Returns `false` if the timeout had to be shortened.
 pub(super) fn timing(check: &mut Value, interval: Duration, timeout: Duration) -> bool {
-    let fitted = fitted_timeout(interval, timeout);
+    let fitted = clamp_timeout(interval, timeout);
     check["interval"] = duration::format(interval).into();
     check["timeout"] = duration::format(fitted).into();
     fitted == timeout
 }
 
 /// Returns the timeout, shortened if the interval requires it.
-pub(super) fn fitted_timeout(interval: Duration, timeout: Duration) -> Duration {
+pub(super) fn clamp_timeout(interval: Duration, timeout: Duration) -> Duration {
     if timeout < interval { timeout } else { interval / 10 * 9 }
 }
 

@@ -68,7 +68,7 @@ pub(super) fn variables(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Parses a duration, which in Go can have a fraction, as in `1.5s`.
-pub(super) fn go_duration(text: &str) -> Option<Duration> {
+pub(super) fn parse_go_duration(text: &str) -> Option<Duration> {
     duration::parse(text).ok().or_else(|| {
         let (number, unit) = text.split_at(text.find(char::is_alphabetic)?);
         let unit_millis = match unit {
@@ -162,7 +162,9 @@ impl Node {
 
     /// Returns a duration unless it is zero, which selects the default.
     pub(super) fn duration(&self, path: &str) -> Option<Duration> {
-        self.at(path)?.parsed("a duration such as 90s", go_duration).filter(|it| !it.is_zero())
+        self.at(path)?
+            .parsed("a duration such as 90s", parse_go_duration)
+            .filter(|it| !it.is_zero())
     }
 
     pub(super) fn flag(&self, path: &str) -> Option<bool> {
@@ -217,7 +219,7 @@ impl Node {
         self.is_imported.set(true);
     }
 
-    fn space_hint(&self) -> &'static str {
+    fn no_break_space_hint(&self) -> &'static str {
         let mut texts = self.peek().into_iter().chain([self.key.as_str()]);
         let has_one = texts.any(|text| text.contains(NO_BREAK_SPACES));
         if has_one { "; it has a no-break space" } else { "" }
@@ -225,7 +227,7 @@ impl Node {
 
     /// Names a variable or a character that may be why the value was not understood.
     fn hint(&self) -> String {
-        self.variable().map_or(self.space_hint().to_owned(), |key| {
+        self.variable().map_or(self.no_break_space_hint().to_owned(), |key| {
             format!("; if that is due to ${{{key}}}, import with --set {key}=VALUE")
         })
     }
@@ -254,7 +256,8 @@ impl Node {
         if is_skipped {
             remarks.retain(is_skip);
         } else if is_unread {
-            let reason = format!("no equivalent in the imported manifests{}", self.space_hint());
+            let reason =
+                format!("no equivalent in the imported manifests{}", self.no_break_space_hint());
             remarks.insert((Kind::Omitted, reason));
         }
         let key = if path.is_empty() { "(document)" } else { path };

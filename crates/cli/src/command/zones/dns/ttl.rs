@@ -383,7 +383,7 @@ fn list_page(orders: &[pb::Override], now: Timestamp) -> Page {
         }));
     }
     let page = Page::new(json!({ "orders": data }));
-    page.table_or(table, "no TTL is lowered")
+    page.table_or_placeholder(table, "no TTL is lowered")
 }
 
 async fn restore(args: RestoreArgs, session: &Session) -> Outcome {

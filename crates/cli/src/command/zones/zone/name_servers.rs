@@ -37,7 +37,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?.about(Some(format!("name/{}", args.zone)));
     let mut warning = None;
     if args.follow_members {
-        warning = follow_members(&client, &args.zone, session).await?;
+        warning = clear_declared_name_servers(&client, &args.zone, session).await?;
     }
     let answer = super::get(&client.apart(), args.zone.as_str(), false).await?;
     let records = delegation(&served(&answer)?);
@@ -51,7 +51,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
 }
 
 /// Deletes the declared name servers. Returns a warning if that causes drift.
-async fn follow_members(
+async fn clear_declared_name_servers(
     client: &Client,
     name: &DnsName,
     session: &Session,
@@ -84,7 +84,7 @@ async fn follow_members(
 pub(crate) async fn create(client: &Client, name: &DnsName) -> Result<Zone, Failure> {
     let known = super::list(&client.apart(), false).await?.zones;
     if !known.iter().any(|zone| zone.name == name.as_str()) {
-        let zone = empty(name)?;
+        let zone = empty_zone(name)?;
         let mut polling = Polling::within(ADDRESS_REPORT_TIMEOUT);
         // A new group refuses it until one of its agents has reported an address.
         while !polling.is_over()
@@ -99,7 +99,7 @@ pub(crate) async fn create(client: &Client, name: &DnsName) -> Result<Zone, Fail
 }
 
 /// The zone that an empty `spec` declares. Errors: no zone can have this name.
-pub(crate) fn empty(name: &DnsName) -> Result<Zone, Failure> {
+pub(crate) fn empty_zone(name: &DnsName) -> Result<Zone, Failure> {
     let invalid = |why: String| {
         Failure::usage(format!("{name} cannot be a zone: {why}")).next("correct --zone")
     };

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::super::draft::{push, set};
 use super::super::request::{Target, assert, literal, pointer};
-use super::super::tree::{Kind, Node, go_duration};
+use super::super::tree::{Kind, Node, parse_go_duration};
 use super::{Context, fill};
 use crate::manifest::duration;
 
@@ -195,7 +195,7 @@ impl Condition<'_> {
     /// Returns the value as a duration; a number is in milliseconds.
     fn duration(&self) -> Option<Duration> {
         let millis = self.value.parse().ok().map(Duration::from_millis);
-        millis.or_else(|| go_duration(self.value))
+        millis.or_else(|| parse_go_duration(self.value))
     }
 
     /// Returns the value in whole days.

@@ -3,22 +3,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::tree::{Kind, Node};
-use super::layout::{Order, Rule};
+use super::layout::{GeoRule, PoolOrder};
 
 /// The keys of `match`, from the most specific, because the first matching rule wins.
 const KEYS: [&str; 4] = ["cidr", "subdivision", "country", "continent"];
 
-struct Converter<'a> {
+struct GeoMapConverter<'a> {
     map: &'a Node,
     /// The pools of each datacenter of the resource.
     pools: &'a BTreeMap<&'a str, Vec<String>>,
     skips_first: bool,
-    rules: Vec<Rule>,
+    rules: Vec<GeoRule>,
     seen: BTreeSet<(&'static str, String)>,
 }
 
 /// Returns the order of the pools for each place of a map.
-pub(super) fn order(map: &Node, pools: &BTreeMap<&str, Vec<String>>, skips_first: bool) -> Order {
+pub(super) fn order(
+    map: &Node,
+    pools: &BTreeMap<&str, Vec<String>>,
+    skips_first: bool,
+) -> PoolOrder {
     for database in ["geoip2_db", "geoip_db"].into_iter().filter_map(|key| map.at(key)) {
         database.consume();
         database.remark(Kind::Note, "set dns.geo.database to a GeoIP2 file on each agent");
@@ -29,7 +33,7 @@ pub(super) fn order(map: &Node, pools: &BTreeMap<&str, Vec<String>>, skips_first
         map.omit_key("nets", "the file is not read; paste its content inline");
     }
     let mut converter =
-        Converter { map, pools, skips_first, rules: Vec::new(), seen: BTreeSet::new() };
+        GeoMapConverter { map, pools, skips_first, rules: Vec::new(), seen: BTreeSet::new() };
     for network in map.entries("nets").iter().filter(|it| it.key != "$include") {
         converter.add("cidr", &network.key, network);
     }
@@ -38,9 +42,9 @@ pub(super) fn order(map: &Node, pools: &BTreeMap<&str, Vec<String>>, skips_first
         places(continent).for_each(|country| converter.add_country(country));
     }
     let default = map.at("map").and_then(|world| converter.pools_of_place(world));
-    let default = default.unwrap_or_else(|| converter.pools_of(map.texts("datacenters")));
+    let default = default.unwrap_or_else(|| converter.datacenter_pools(map.texts("datacenters")));
     converter.rules.sort_by_key(|rule| KEYS.iter().position(|key| *key == rule.key));
-    Order { rules: converter.rules, default }
+    PoolOrder { rules: converter.rules, default }
 }
 
 /// Returns the coordinates of the datacenters, if nothing else in the service orders them.
@@ -71,7 +75,7 @@ fn places(node: &Node) -> impl Iterator<Item = &Node> {
         .filter(|child| !matches!(child.key.as_str(), "" | "default" | "$include"))
 }
 
-impl Converter<'_> {
+impl GeoMapConverter<'_> {
     fn add_country(&mut self, country: &Node) {
         const UNSUPPORTED_GRANULARITY: &str =
             "geo rules cannot match cities, so it uses the pools of the parent location";
@@ -98,7 +102,7 @@ impl Converter<'_> {
         }
         match self.rules.iter_mut().find(|rule| rule.key == key && rule.pools == pools) {
             Some(rule) => rule.places.push(place.to_owned()),
-            None => self.rules.push(Rule { key, places: vec![place.to_owned()], pools }),
+            None => self.rules.push(GeoRule { key, places: vec![place.to_owned()], pools }),
         }
     }
 
@@ -111,7 +115,7 @@ impl Converter<'_> {
         if names == ["auto"] {
             names = self.map.texts("datacenters");
         }
-        let pools = self.pools_of(names);
+        let pools = self.datacenter_pools(names);
         if pools.is_empty() {
             list.omit(
                 "empty answers are not supported, so it uses the pools of the parent location",
@@ -121,7 +125,7 @@ impl Converter<'_> {
         Some(pools)
     }
 
-    fn pools_of(&self, names: Vec<&str>) -> Vec<String> {
+    fn datacenter_pools(&self, names: Vec<&str>) -> Vec<String> {
         let mut lists: Vec<_> = names.into_iter().filter_map(|name| self.pools.get(name)).collect();
         if self.skips_first && lists.len() > 1 {
             lists.remove(0);

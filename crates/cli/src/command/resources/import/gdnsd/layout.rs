@@ -14,7 +14,7 @@ const OPTIONS: [&str; 6] =
 const MAX_DATACENTERS: usize = 128;
 
 /// A node, followed by those from which it inherits options.
-type Scope<'a> = [&'a Node];
+type OptionScope<'a> = [&'a Node];
 
 pub(super) struct Member<'a> {
     pub(super) pool: String,
@@ -24,7 +24,7 @@ pub(super) struct Member<'a> {
 }
 
 /// The pools for the clients in some places.
-pub(super) struct Rule {
+pub(super) struct GeoRule {
     /// The key of `match` in a manifest, such as `country`.
     pub(super) key: &'static str,
     pub(super) places: Vec<String>,
@@ -33,8 +33,8 @@ pub(super) struct Rule {
 
 /// The order in which clients get pools.
 #[derive(Default)]
-pub(super) struct Order {
-    pub(super) rules: Vec<Rule>,
+pub(super) struct PoolOrder {
+    pub(super) rules: Vec<GeoRule>,
     pub(super) default: Vec<String>,
 }
 
@@ -63,11 +63,11 @@ fn members(node: &Node) -> impl Iterator<Item = &Node> {
 }
 
 /// Returns the innermost node that has an option, or else the innermost one.
-fn owner<'a>(scope: &Scope<'a>, key: &str) -> &'a Node {
+fn owner<'a>(scope: &OptionScope<'a>, key: &str) -> &'a Node {
     scope.iter().copied().find(|level| level.at(key).is_some()).unwrap_or(scope[0])
 }
 
-fn nested_scope<'a>(node: &'a Node, scope: &Scope<'a>) -> Vec<&'a Node> {
+fn nested_scope<'a>(node: &'a Node, scope: &OptionScope<'a>) -> Vec<&'a Node> {
     [node].into_iter().chain(scope.iter().copied()).collect()
 }
 
@@ -84,9 +84,9 @@ impl<'a> Layout<'a> {
     pub(super) fn add(
         &mut self,
         plugin: &str,
-        scope: &Scope<'a>,
+        scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<Order, String> {
+    ) -> Result<PoolOrder, String> {
         match plugin {
             "metafo" => self.add_metafo(scope, prefix),
             "geoip" => self.add_geoip(scope, prefix),
@@ -95,12 +95,12 @@ impl<'a> Layout<'a> {
         }
     }
 
-    fn add_metafo(&mut self, scope: &Scope<'a>, prefix: &str) -> Result<Order, String> {
+    fn add_metafo(&mut self, scope: &OptionScope<'a>, prefix: &str) -> Result<PoolOrder, String> {
         let mut names = owner(scope, "datacenters").texts("datacenters");
         if owner(scope, "skip_first").flag("skip_first") == Some(true) && names.len() > 1 {
             names.remove(0);
         }
-        let mut order = Order::default();
+        let mut order = PoolOrder::default();
         for name in names {
             let next = self.add_datacenter("metafo", scope, prefix, name)?;
             if !order.rules.is_empty() && !next.rules.is_empty() {
@@ -109,14 +109,14 @@ impl<'a> Layout<'a> {
             order.rules.iter_mut().for_each(|rule| rule.pools.extend_from_slice(&next.default));
             for rule in next.rules {
                 let pools = [order.default.clone(), rule.pools].concat();
-                order.rules.push(Rule { pools, ..rule });
+                order.rules.push(GeoRule { pools, ..rule });
             }
             order.default.extend(next.default);
         }
         Ok(order)
     }
 
-    fn add_geoip(&mut self, scope: &Scope<'a>, prefix: &str) -> Result<Order, String> {
+    fn add_geoip(&mut self, scope: &OptionScope<'a>, prefix: &str) -> Result<PoolOrder, String> {
         let name = owner(scope, "map").text("map").ok_or("the geoip resource has no map")?;
         let map = owner(scope, "maps").entries("maps").iter().find(|map| map.key == name);
         let map = map.ok_or_else(|| format!("map {name} is not defined"))?;
@@ -124,7 +124,7 @@ impl<'a> Layout<'a> {
         let may_lack = is_set("undefined_datacenters_ok");
         let mut pools = BTreeMap::new();
         for name in map.texts("datacenters") {
-            if may_lack && datacenter(scope, name).is_none() {
+            if may_lack && find_datacenter(scope, name).is_none() {
                 continue;
             }
             let order = self.add_datacenter("geoip", scope, prefix, name)?;
@@ -143,17 +143,17 @@ impl<'a> Layout<'a> {
     fn add_datacenter(
         &mut self,
         parent: &str,
-        scope: &Scope<'a>,
+        scope: &OptionScope<'a>,
         prefix: &str,
         name: &str,
-    ) -> Result<Order, String> {
+    ) -> Result<PoolOrder, String> {
         self.datacenters += 1;
         if self.datacenters > MAX_DATACENTERS {
             return Err(format!(
                 "it refers to itself, or has more than {MAX_DATACENTERS} datacenters"
             ));
         }
-        let node = datacenter(scope, name).ok_or_else(|| format!("its dcmap lacks {name}"))?;
+        let node = find_datacenter(scope, name).ok_or_else(|| format!("its dcmap lacks {name}"))?;
         let scope = nested_scope(node, scope);
         let prefix = nested_name(prefix, name);
         let inherited = owner(&scope, "plugin").text("plugin").filter(|plugin| *plugin != parent);
@@ -173,9 +173,9 @@ impl<'a> Layout<'a> {
     fn add_addresses(
         &mut self,
         plugin: &str,
-        scope: &Scope<'a>,
+        scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<Order, String> {
+    ) -> Result<PoolOrder, String> {
         let resource = scope[0];
         let start = self.members.len();
         let mut families: Vec<&Node> =
@@ -195,21 +195,26 @@ impl<'a> Layout<'a> {
             let mut seen = BTreeSet::from(["up"]);
             types.retain(|name| seen.insert(*name));
             self.monitors.push((family, types));
-            self.add_family(plugin, family, prefix)?;
+            self.add_address_family(plugin, family, prefix)?;
         }
         let added = &self.members[start..];
         if added.is_empty() {
             return Err("it has no addresses".into());
         }
         if !prefix.is_empty() && plugin != "simplefo" {
-            self.min_up.insert(prefix.to_owned(), min_up(scope, added));
+            self.min_up.insert(prefix.to_owned(), min_healthy_addresses(scope, added));
         }
         let mut seen = BTreeSet::new();
         let pools = added.iter().map(|member| &member.pool).filter(|pool| seen.insert(*pool));
-        Ok(Order { rules: Vec::new(), default: pools.cloned().collect() })
+        Ok(PoolOrder { rules: Vec::new(), default: pools.cloned().collect() })
     }
 
-    fn add_family(&mut self, plugin: &str, family: &'a Node, prefix: &str) -> Result<(), String> {
+    fn add_address_family(
+        &mut self,
+        plugin: &str,
+        family: &'a Node,
+        prefix: &str,
+    ) -> Result<(), String> {
         let pool = |own: &str| String::from(if prefix.is_empty() { own } else { prefix });
         if plugin == "simplefo" {
             for role in ["primary", "secondary"] {
@@ -251,12 +256,12 @@ impl<'a> Layout<'a> {
     }
 }
 
-fn datacenter<'a>(scope: &Scope<'a>, name: &str) -> Option<&'a Node> {
+fn find_datacenter<'a>(scope: &OptionScope<'a>, name: &str) -> Option<&'a Node> {
     owner(scope, "dcmap").entries("dcmap").iter().find(|node| node.key == name)
 }
 
 /// Returns how many addresses of a datacenter must be up for it to serve.
-fn min_up(scope: &Scope<'_>, members: &[Member<'_>]) -> usize {
+fn min_healthy_addresses(scope: &OptionScope<'_>, members: &[Member<'_>]) -> usize {
     let share: f64 = owner(scope, "up_thresh").number("up_thresh").unwrap_or(0.5);
     let kind = |member: &Member<'_>| (member.weight, member.host.contains(':'));
     if members.iter().any(|member| kind(member) != kind(&members[0])) {

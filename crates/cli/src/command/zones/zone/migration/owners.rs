@@ -46,7 +46,9 @@ pub(crate) async fn owners(args: &StaleArgs, session: &Session) -> Result<(), Fa
         table.row([name, owner, Cell::new(zone.epoch), note_on(zone, &undeclared).into()]);
     }
     let page = Page::new(json::of(&answer));
-    session.out.page(&page.table_or(table, "no zones; create one with `holdfast apply -f FILE`"))
+    session.out.page(
+        &page.table_or_placeholder(table, "no zones; create one with `holdfast apply -f FILE`"),
+    )
 }
 
 fn note_on(zone: &pb::ZoneOwnership, undeclared: &BTreeSet<String>) -> String {
