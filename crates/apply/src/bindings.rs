@@ -113,7 +113,7 @@ pub(crate) async fn judge(client: &Client, documents: &[Manifest], applied: &mut
         return;
     }
     // Whoever may not read them is told nothing.
-    let Ok(stored) = cluster::resources(client, None).await else { return };
+    let Ok(stored) = cluster::list_resources(client, None).await else { return };
     let stored = stored.iter().filter_map(|entry| cluster::resource(entry).ok());
     // A dry run stores none of the documents.
     let documents = documents.iter().filter_map(|document| match document {

@@ -45,7 +45,7 @@ pub fn unanswered(name: &str, failure: &Failure) -> String {
     }
 }
 
-pub(crate) async fn stored(
+pub(crate) async fn get_resource(
     client: &Client,
     key: &ResourceKey,
 ) -> Result<pb::ResourceEntry, Failure> {
@@ -71,12 +71,12 @@ pub(crate) async fn manifest(client: &Client, document: &Manifest) -> Result<Man
             decode("zone", response.zone).map(Manifest::Zone)
         }
         Manifest::Resource(one) => {
-            resource(&stored(client, &one.key()).await?).map(Manifest::Resource)
+            resource(&get_resource(client, &one.key()).await?).map(Manifest::Resource)
         }
     }
 }
 
-pub(crate) async fn resources(
+pub(crate) async fn list_resources(
     client: &Client,
     kind: Option<ResourceKind>,
 ) -> Result<Vec<pb::ResourceEntry>, Failure> {
@@ -112,7 +112,7 @@ pub(crate) async fn for_each_service(
     }
 }
 
-pub(crate) async fn access(
+pub(crate) async fn query_access(
     client: &Client,
     verb: Verb,
     on: String,

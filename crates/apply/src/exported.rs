@@ -21,7 +21,7 @@ fn has_ended(spec: &ResourceSpec) -> bool {
 
 /// The stored content of a resource with its revision, if it exists.
 async fn stored(client: &Client, of: &Resource) -> Result<Option<(ResourceSpec, u64)>, Failure> {
-    let entry = existing(cluster::stored(client, &of.key()).await)?;
+    let entry = existing(cluster::get_resource(client, &of.key()).await)?;
     entry.map(|entry| Ok((cluster::resource(&entry)?.spec, entry.revision))).transpose()
 }
 
@@ -83,7 +83,7 @@ pub(crate) async fn adapt(client: &Client, resource: &mut Resource) -> Option<St
         return None;
     }
     let place = format!("{}/{}", resource.spec.kind().noun(), resource.name);
-    let caller = cluster::access(client, Verb::Declare, place).await.ok()?.name;
+    let caller = cluster::query_access(client, Verb::Declare, place).await.ok()?.name;
     let written = resource.spec.clone();
     let change = reduce(resource, stored.as_ref(), &caller)?;
     (resource.spec != written).then(|| format!("{}: {change}", resource.key()))

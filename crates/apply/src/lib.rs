@@ -33,7 +33,7 @@ pub use self::batch::Sent;
 pub use self::bindings::{RedundantBinding, find_redundant_bindings};
 pub use self::order::{name_of, sort_by_dependency, sorted};
 pub use self::remote::{MAX_BATCHES, apply_in_agent};
-pub use self::report::{Applied, Report, error_of};
+pub use self::report::{Applied, Report, encode_failure};
 pub use self::run::{Options, Phase, apply, apply_one, would_change};
 pub use self::send::{LocalRegistry, zone as apply_zone};
 pub use self::target_group::{DocumentIndex, client_for, region_with};

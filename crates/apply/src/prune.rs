@@ -21,8 +21,8 @@ use holdfast_wire::pb::v1 as pb;
 use crate::batch::Sent;
 use crate::cluster::unanswered;
 use crate::send::MAX_ERRORS;
-use crate::validation::interrupts;
-use crate::warnings::extract_from_metadata;
+use crate::validation::interrupts_session;
+use crate::warnings::pair_with_warnings;
 
 /// Of a set, one part in so many may go without a word.
 const MOST_PART: usize = 5;
@@ -124,7 +124,7 @@ pub(crate) async fn delete(
     let mut stops = |failure: &Failure| {
         refused += 1;
         match is_validation {
-            true => refused >= MAX_ERRORS || interrupts(failure),
+            true => refused >= MAX_ERRORS || interrupts_session(failure),
             false => !failure.awaits_approval(),
         }
     };
@@ -198,7 +198,7 @@ async fn delete_one(
                 resources(channel).delete_resource(client.request(message)).await?.map(drop)
             }
         };
-        Ok(extract_from_metadata(response))
+        Ok(pair_with_warnings(response))
     });
     let ((), warnings) = deleted.await?.value;
     Ok(warnings)

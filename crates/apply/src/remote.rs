@@ -36,7 +36,7 @@ pub async fn apply_in_agent(
         documents: vec![Some(Err(failure)); documents.len()],
         ..Report::default()
     };
-    let mut agent = client.pinned().about(None);
+    let mut agent = client.pinned_to_last_agent().about(None);
     agent.hurry(client.timeout() / 2);
     let opening = agent.call(what, async |channel| {
         resources(channel)
@@ -102,7 +102,7 @@ fn split_into_batches(documents: &[Manifest]) -> Option<Vec<Vec<pb::Declaration>
         if matches!(document, Manifest::Zone(zone) if zone.records.len() >= LARGE_ZONE) {
             return None;
         }
-        let declaration = declaration(document);
+        let declaration = encode_document(document);
         let size = declaration.encoded_len() + FRAMING_BYTES;
         if bytes + size > MAX_MESSAGE || batch.len() == MAX_REQUEST_DOCUMENTS {
             batches.push(std::mem::take(&mut batch));
@@ -118,7 +118,7 @@ fn split_into_batches(documents: &[Manifest]) -> Option<Vec<Vec<pb::Declaration>
     Some(batches)
 }
 
-fn declaration(document: &Manifest) -> pb::Declaration {
+fn encode_document(document: &Manifest) -> pb::Declaration {
     let declaration = match document {
         Manifest::Zone(zone) => Declaration::Zone(zone.to_proto()),
         Manifest::Service(service) => Declaration::Service(service.to_proto()),

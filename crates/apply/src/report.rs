@@ -62,8 +62,8 @@ impl Report {
     pub fn failures(&self) -> impl Iterator<Item = &Failure> {
         self.documents
             .iter()
-            .filter_map(failure_in)
-            .chain(self.deletions.iter().filter_map(failure_in))
+            .filter_map(as_failure)
+            .chain(self.deletions.iter().filter_map(as_failure))
     }
 
     /// Returns `true` if a group could not be reached.
@@ -77,7 +77,7 @@ impl Report {
         let mut response = pb::ApplyManifestsResponse::default();
         for (document, sent) in documents.iter().zip(&self.documents) {
             let (kind, name) = name_of(document);
-            let mut result = unfinished(kind, &name, failure_in(sent), &mut response.errors);
+            let mut result = unfinished(kind, &name, as_failure(sent), &mut response.errors);
             if let Some(Ok(one)) = sent {
                 result.set_outcome(match one.changed {
                     true => ManifestOutcome::Changed,
@@ -95,7 +95,7 @@ impl Report {
         for (key, sent) in self.surplus.iter().zip(&self.deletions) {
             let key = key.to_string();
             let (kind, name) = key.split_once('/').unwrap_or_default();
-            let mut result = unfinished(kind, name, failure_in(sent), &mut response.errors);
+            let mut result = unfinished(kind, name, as_failure(sent), &mut response.errors);
             if let Some(Ok(warnings)) = sent {
                 result.set_outcome(ManifestOutcome::Deleted);
                 result.warnings.clone_from(warnings);
@@ -127,18 +127,18 @@ impl Report {
                 warnings: result.warnings.clone(),
                 ..Applied::default()
             };
-            report.documents.push(received(result, &response.errors, applied));
+            report.documents.push(decode_result(result, &response.errors, applied));
         }
         for result in &response.pruned {
             report.surplus.push(format!("{}/{}", result.kind, result.name).parse().ok()?);
-            report.deletions.push(received(result, &response.errors, result.warnings.clone()));
+            report.deletions.push(decode_result(result, &response.errors, result.warnings.clone()));
         }
         Some(report)
     }
 }
 
 /// Converts a failure, without the object that it concerns.
-pub fn error_of(failure: &Failure) -> pb::ManifestError {
+pub fn encode_failure(failure: &Failure) -> pb::ManifestError {
     let (code, reason) = match failure.exit() {
         Exit::Unavailable => (Code::Unavailable, "GROUP_UNREACHABLE"),
         Exit::Denied => (Code::PermissionDenied, "PERMISSION_DENIED"),
@@ -157,7 +157,7 @@ pub fn error_of(failure: &Failure) -> pb::ManifestError {
     }
 }
 
-fn failure_in<T>(sent: &Sent<T>) -> Option<&Failure> {
+fn as_failure<T>(sent: &Sent<T>) -> Option<&Failure> {
     sent.as_ref()?.as_ref().err()
 }
 
@@ -178,7 +178,7 @@ fn unfinished(
         errors.push(pb::ManifestError {
             kind: kind.to_owned(),
             name: name.to_owned(),
-            ..error_of(failure)
+            ..encode_failure(failure)
         });
     }
     pb::ManifestResult {
@@ -189,7 +189,11 @@ fn unfinished(
     }
 }
 
-fn received<T>(result: &pb::ManifestResult, errors: &[pb::ManifestError], value: T) -> Sent<T> {
+fn decode_result<T>(
+    result: &pb::ManifestResult,
+    errors: &[pb::ManifestError],
+    value: T,
+) -> Sent<T> {
     let is_open = result.outcome() == ManifestOutcome::Unknown;
     match errors.iter().find(|error| error.kind == result.kind && error.name == result.name) {
         Some(error) => Some(Err(Failure::from(error).open(is_open))),

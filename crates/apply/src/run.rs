@@ -72,8 +72,8 @@ pub async fn apply(
             return Ok(report);
         }
         if report.failures().next().is_some() {
-            keep_failures(&mut report.documents);
-            keep_failures(&mut report.deletions);
+            mark_successes_unsent(&mut report.documents);
+            mark_successes_unsent(&mut report.deletions);
             return Ok(report);
         }
     }
@@ -98,7 +98,7 @@ pub async fn apply_one(
     let mut applied = [send::one(client, document, 0, (revision, false)).await?];
     let documents = std::slice::from_ref(document);
     bindings::judge(client, documents, &mut applied).await;
-    lints::judge_matchers(client, documents, &mut applied).await;
+    lints::lint_matchers(client, documents, &mut applied).await;
     Box::pin(evacuations::warn(client, documents, &mut applied)).await;
     let [applied] = applied;
     Ok(applied)
@@ -136,8 +136,8 @@ async fn add_warnings(client: &Client, documents: &[Manifest], report: &mut Repo
     let mut applied = report.applied();
     send::judge_targets(client, documents, &mut applied).await;
     bindings::judge(client, documents, &mut applied).await;
-    lints::judge_matchers(client, documents, &mut applied).await;
-    lints::judge_journeys(client, documents, &mut applied).await;
+    lints::lint_matchers(client, documents, &mut applied).await;
+    lints::lint_journeys(client, documents, &mut applied).await;
     // A dry run drains nothing, and `--strict` must not fail because of an evacuation.
     if !dry_run {
         evacuations::warn(client, documents, &mut applied).await;
@@ -167,7 +167,7 @@ fn fail_results_with_warnings<T>(results: &mut [Sent<T>], warnings: impl Fn(&T) 
 }
 
 /// Marks what was only validated as not sent.
-fn keep_failures<T>(results: &mut [Sent<T>]) {
+fn mark_successes_unsent<T>(results: &mut [Sent<T>]) {
     for sent in results {
         sent.take_if(|result| result.is_ok());
     }

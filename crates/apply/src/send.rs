@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 use crate::batch::{self, Sent};
 use crate::lints::{self, Floor, matchers_of};
 use crate::order::rank;
-use crate::validation::{Session, interrupts};
+use crate::validation::{Session, interrupts_session};
 use crate::{Applied, Condition, DocumentIndex, client_for, exported, region_with, warnings};
 
 /// The most bytes of a message; members take 1 MiB.
@@ -69,7 +69,7 @@ pub(crate) async fn all(
     let accepted = Cell::new(0);
     let refused = Cell::new(0);
     let stops = |failure: &Failure| match pass.session {
-        Some(_) => refused.get() >= MAX_ERRORS || interrupts(failure),
+        Some(_) => refused.get() >= MAX_ERRORS || interrupts_session(failure),
         None => !failure.awaits_approval(),
     };
     for kind in documents.chunk_by(|one, next| rank(one) == rank(next)) {
@@ -127,9 +127,9 @@ async fn send_to_owning_group(
             tokio::time::sleep(RATE_PAUSE).await;
             continue;
         }
-        if !interrupts(&failure)
+        if !interrupts_session(&failure)
             && let Some(session) = session.take()
-            && Box::pin(session.inherit(&client, document, index.all)).await
+            && Box::pin(session.copy_global_dependencies(&client, document, index.all)).await
         {
             continue;
         }
@@ -246,7 +246,7 @@ async fn resource(
     let what = format!("apply {kind} {name}");
     let answer = client.settle(what, async |channel| {
         let request = client.request(message.clone());
-        resources(channel).apply_resource(request).await.map(warnings::extract_from_metadata)
+        resources(channel).apply_resource(request).await.map(warnings::pair_with_warnings)
     });
     let (pb::ApplyResourceResponse { index, revision, changed }, provider_warnings) =
         match answer.await {
@@ -262,10 +262,10 @@ async fn resource(
             }
             Err(refusal) => return Box::pin(exported::skip(client, &resource, refusal)).await,
         };
-    let mut warnings = if changed { lints::of_resource(&resource) } else { Vec::new() };
+    let mut warnings = if changed { lints::matcher_value_warnings(&resource) } else { Vec::new() };
     warnings.extend(adapted);
     warnings.extend(provider_warnings);
-    warnings.extend(warnings::drift(client, index));
+    warnings.extend(warnings::drift_warning(client, index));
     if changed
         && resource.spec.kind() == ResourceKind::StatusPage
         && !matchers_of(&resource.spec).is_empty()
@@ -353,9 +353,9 @@ async fn zone_alone(
             .iter()
             .map(|one| warnings::missing_key(client, zone, one))
             .chain(lints::removed_records_warning(zone, answer.records_before as usize))
-            .chain(warnings::removed_name_servers(zone, &answer.removed_name_servers))
-            .chain(lints::of_zone(zone))
-            .chain(warnings::drift(client, answer.index))
+            .chain(warnings::removed_name_servers_warning(zone, &answer.removed_name_servers))
+            .chain(lints::zone_warnings(zone))
+            .chain(warnings::drift_warning(client, answer.index))
             .collect(),
         dead: answer.dead_aliases,
         ..Applied::default()
@@ -415,7 +415,7 @@ fn service_result(client: &Client, service: &Service, answer: pb::ApplyServiceRe
     warnings.extend(lints::gone(&service.id, &answer.endpoints_gone));
     warnings.extend(lints::plaintext_secrets_warning(&service.id, &answer.secrets_in_clear));
     warnings.extend(lints::missed_rto_warning(&service.id, &answer.recovery_shortfall));
-    warnings.extend(warnings::drift(client, answer.index));
+    warnings.extend(warnings::drift_warning(client, answer.index));
     warnings.extend(answer.provider_warnings);
     if !answer.loops_through.is_empty() {
         warnings.push(format!(

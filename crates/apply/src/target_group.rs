@@ -69,7 +69,7 @@ pub async fn region_with(client: &Client, document: &Manifest) -> Option<Client>
         return None;
     }
     let stored = async |group: Client| {
-        let entry = Box::pin(cluster::stored(&group, &key));
+        let entry = Box::pin(cluster::get_resource(&group, &key));
         let entry = tokio::time::timeout(LOOKUP + group.leeway(), entry).await;
         entry.ok()
     };

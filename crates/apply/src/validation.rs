@@ -21,13 +21,13 @@ pub(crate) const LARGE_ZONE: usize = 1000;
 /// How often a validation starts over because its session was lost.
 const MAX_RESTARTS: usize = 2;
 
-fn is_expired(failure: &Failure) -> bool {
+fn is_session_expired(failure: &Failure) -> bool {
     failure.reason() == Some("DRY_RUN_EXPIRED")
 }
 
 /// Returns `true` if a session cannot continue after this failure.
-pub(crate) fn interrupts(failure: &Failure) -> bool {
-    failure.exit() == Exit::Unavailable || is_expired(failure)
+pub(crate) fn interrupts_session(failure: &Failure) -> bool {
+    failure.exit() == Exit::Unavailable || is_session_expired(failure)
 }
 
 /// The id of a dry-run session.
@@ -42,7 +42,7 @@ impl Session {
 
     /// Gives a region group's copy the global documents that `document` needs, which the group
     /// would inherit in a real run. Returns `false` if there are none.
-    pub(crate) async fn inherit(
+    pub(crate) async fn copy_global_dependencies(
         self,
         owner: &Client,
         document: &Manifest,
@@ -91,7 +91,7 @@ pub(crate) async fn validate(
     let suffix = if options.dry_run { "" } else { WRITE_SUFFIX };
     loop {
         let session = Session(Uuid::new_v4());
-        let mut agent = session.join(client.pinned(), suffix);
+        let mut agent = session.join(client.pinned_to_last_agent(), suffix);
         if !has_large_zone {
             agent.hurry(share + 2 * client.leeway());
         }
@@ -102,7 +102,7 @@ pub(crate) async fn validate(
             progress,
         };
         let mut report = run_pass(&agent, documents, surplus, pass).await;
-        if restarts < MAX_RESTARTS && report.failures().any(is_expired) {
+        if restarts < MAX_RESTARTS && report.failures().any(is_session_expired) {
             restarts += 1;
             continue;
         }

@@ -9,7 +9,7 @@ use tonic::Response;
 use crate::Applied;
 
 /// Returns a warning if the client's change at this log index made a resource drift.
-pub fn drift(client: &Client, index: u64) -> Option<String> {
+pub fn drift_warning(client: &Client, index: u64) -> Option<String> {
     let pb::Drift { resource, owner, .. } =
         client.told().drift.get().filter(|drift| drift.revision == index)?;
     Some(format!(
@@ -19,7 +19,7 @@ pub fn drift(client: &Client, index: u64) -> Option<String> {
 }
 
 /// Warns of the name servers and addresses that a declaration removes.
-pub fn removed_name_servers(zone: &Zone, removed: &[pb::NameServer]) -> Option<String> {
+pub fn removed_name_servers_warning(zone: &Zone, removed: &[pb::NameServer]) -> Option<String> {
     if removed.is_empty() {
         return None;
     }
@@ -69,11 +69,11 @@ pub fn warnings_of(one: &Applied, run: &[Applied]) -> Vec<String> {
 /// Warns of a missing TSIG key, with a command that reaches the zone's group.
 pub(crate) fn missing_key(client: &Client, zone: &Zone, key: &pb::MissingKey) -> String {
     let group = client.told().group.get().map(String::as_str);
-    crate::lints::missing_key_in(group, &zone.name, key)
+    crate::lints::missing_key_warning_in_group(group, &zone.name, key)
 }
 
 /// Pairs a response's message with the warnings in its metadata.
-pub(crate) fn extract_from_metadata<T>(response: Response<T>) -> Response<(T, Vec<String>)> {
+pub(crate) fn pair_with_warnings<T>(response: Response<T>) -> Response<(T, Vec<String>)> {
     let values = response.metadata().get_all_bin(WARNING_METADATA);
     let decoded = values.iter().filter_map(|value| value.to_bytes().ok());
     let warnings = decoded.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()).collect();

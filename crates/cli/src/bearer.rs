@@ -167,7 +167,7 @@ impl TokenSource for Bearer {
         Box::pin(self.refresh_if_due())
     }
 
-    fn has_waited(&self) -> &AtomicBool {
+    fn key_wait_failed_flag(&self) -> &AtomicBool {
         &self.has_waited
     }
 }

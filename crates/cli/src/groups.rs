@@ -236,7 +236,7 @@ async fn learn_groups(client: &Client) {
 }
 
 fn first_response_timeout(client: &Client) -> Duration {
-    if client.is_limited() { client.timeout() } else { PRESENT_WITHIN + client.leeway() }
+    if client.has_explicit_timeout() { client.timeout() } else { PRESENT_WITHIN + client.leeway() }
 }
 
 /// A client of a region group, whose answers have an age of their own. Errors: it does not answer soon.

@@ -3,12 +3,12 @@
 use std::io;
 use std::path::Path;
 
-use holdfast_host::saved::pem_text;
-pub(crate) use holdfast_host::saved::{lookalike, read, text, text_or_bytes};
+use holdfast_host::saved::decode_pem_file;
+pub(crate) use holdfast_host::saved::{decode_text_or_keep_bytes, lookalike, read, text};
 
 /// The text of a PEM file. Errors: it cannot be read, or `why_not` says what it is instead.
 pub(crate) fn pem(path: &Path, why_not: fn(&[u8]) -> &'static str) -> io::Result<String> {
-    pem_text(std::fs::read(path)?, why_not).map_err(io::Error::other)
+    decode_pem_file(std::fs::read(path)?, why_not).map_err(io::Error::other)
 }
 
 #[cfg(test)]

@@ -62,7 +62,7 @@ impl Holdfast {
         std::thread::Builder::new()
             .name("holdfast".to_owned())
             .spawn(work)
-            .map_err(cannot_start)?;
+            .map_err(startup_error)?;
         outcome.recv().map_err(stopped)??;
         Ok(Self { tasks })
     }
@@ -96,7 +96,7 @@ fn run_tasks(
     };
     let refresher = Refresher::start(&connection, settings);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    LocalSet::new().block_on(&runtime.map_err(cannot_start)?, async {
+    LocalSet::new().block_on(&runtime.map_err(startup_error)?, async {
         let mut client = Client::new(connection, RequestId(0), TIMEOUT)?.following(&refresher);
         client.hurry(AGENT_TIMEOUT);
         started.send(Ok(())).map_err(stopped)?;
@@ -113,7 +113,7 @@ fn next_request(client: &Client) -> Client {
 }
 
 /// The pause before a failed request is repeated in the background.
-fn pause_after(failure: &Failure) -> Duration {
+fn retry_delay(failure: &Failure) -> Duration {
     add_jitter(if failure.exit() == Exit::Unavailable { RETRY_PAUSE } else { REFUSAL_PAUSE })
 }
 
@@ -123,7 +123,7 @@ pub(crate) fn add_jitter(mean: Duration) -> Duration {
     mean / 2 + mean * u32::from(random) / 256
 }
 
-fn cannot_start(error: std::io::Error) -> Failure {
+fn startup_error(error: std::io::Error) -> Failure {
     Failure::error(format!("cannot start the Holdfast client's thread: {error}"))
 }
 

@@ -122,7 +122,7 @@ pub struct Client {
     /// How long one member may take at the most.
     patience: Duration,
     /// Whether the user said how long it may take.
-    is_limited: bool,
+    has_explicit_timeout: bool,
     /// How old the answers are, where no quorum confirms them.
     as_of: AsOf,
     /// What is said of each change.
@@ -164,7 +164,7 @@ impl Client {
             deadline,
             timeout,
             patience: Duration::MAX,
-            is_limited: false,
+            has_explicit_timeout: false,
             as_of: AsOf::default(),
             note: None,
             intent: None,
@@ -220,7 +220,14 @@ impl Client {
         let as_of = self.as_of.clone();
         let aim = self.aim.clone();
         let note = self.note.clone();
-        Ok(Self { is_limited: self.is_limited, as_of, aim, note, intent: self.intent, ..client })
+        Ok(Self {
+            has_explicit_timeout: self.has_explicit_timeout,
+            as_of,
+            aim,
+            note,
+            intent: self.intent,
+            ..client
+        })
     }
 
     /// A client over the same connections, with time of its own: for calls that are under way at once.
@@ -237,7 +244,7 @@ impl Client {
             deadline: Mutex::new(Instant::now() + self.timeout),
             timeout: self.timeout,
             patience: self.patience,
-            is_limited: self.is_limited,
+            has_explicit_timeout: self.has_explicit_timeout,
             as_of: self.as_of.clone(),
             note: self.note.clone(),
             intent: self.intent,
@@ -247,7 +254,7 @@ impl Client {
 
     /// Gives every call at least this long, for what takes long by its nature; not where the user said how long.
     pub fn allow(&mut self, timeout: Duration) {
-        if !self.is_limited {
+        if !self.has_explicit_timeout {
             self.timeout = self.timeout.max(timeout);
         }
         self.renew();
@@ -256,12 +263,12 @@ impl Client {
     /// Never takes longer than it may now.
     #[must_use]
     pub fn limited(self) -> Self {
-        Self { is_limited: true, ..self }
+        Self { has_explicit_timeout: true, ..self }
     }
 
     /// Whether its timeout was chosen, so that no default replaces it.
-    pub fn is_limited(&self) -> bool {
-        self.is_limited
+    pub fn has_explicit_timeout(&self) -> bool {
+        self.has_explicit_timeout
     }
 
     /// How long a call may take.
@@ -390,7 +397,7 @@ impl Client {
         let mut asked = FuturesUnordered::new();
         loop {
             if self.remaining().is_zero() && !passed.tried.is_empty() {
-                untried.retain(|address| self.is_configured(address));
+                untried.retain(|address| self.is_configured_address(address));
             }
             if asked.len() < MAX_CONCURRENT_ATTEMPTS
                 && let Some(address) = untried.pop_front()
@@ -408,7 +415,7 @@ impl Client {
                 Some(Ok(response)) => {
                     self.prefer(&address);
                     if !self.is_background {
-                        self.roster.note_answer();
+                        self.roster.record_accepted_request();
                     }
                     self.answered.store(true, Ordering::Relaxed);
                     return Ok(Answer::of(response));
@@ -440,7 +447,7 @@ impl Client {
         self.attempt_ms.store(millis(limit), Ordering::Relaxed);
         let channel = member.channel(&self.connection.security);
         let asking = async {
-            self.check_cluster(&member).await?;
+            self.verify_cluster_identity(&member).await?;
             self.check_group(channel.clone()).await?;
             attempt(channel).await
         };

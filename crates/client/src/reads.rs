@@ -255,7 +255,7 @@ pub async fn offline_state(client: &Client) -> Result<pb::GetOfflineStateRespons
 }
 
 /// Returns the last checks of all plans; none from an agent of a release without plans.
-pub async fn plan_checks(client: &Client, stale: bool) -> Result<Vec<pb::PlanCheck>, Failure> {
+pub async fn list_plan_checks(client: &Client, stale: bool) -> Result<Vec<pb::PlanCheck>, Failure> {
     let answer =
         read_without_warning(client, "check plans", stale, async |channel, consistency| {
             let message = pb::CheckPlansRequest { plan: String::new(), consistency, group: 0 };

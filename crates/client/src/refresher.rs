@@ -117,7 +117,7 @@ struct Round {
 
 impl Round {
     /// Asks a command that has finished to wait for the rest of the round.
-    fn found_change(&self) {
+    fn signal_change(&self) {
         // A full channel means that the first round is over.
         let _ = self.progress.try_send(Progress::FoundChange);
     }
@@ -150,7 +150,7 @@ impl Worker {
         let has_token = matches!(connection.security, Security::Bearer(_));
         // The program's own client reports an unusable address.
         let Ok(client) = Client::new(connection, RequestId(0), TIMEOUT) else { return };
-        let client = client.in_background(Arc::clone(&self.roster));
+        let client = client.for_background_refresh(Arc::clone(&self.roster));
         let mut round = Round { client, is_first: true, progress };
         let mut was_stored = true;
         let mut failures = 0;

@@ -58,7 +58,7 @@ impl SharedRoster {
     }
 
     /// Records that an agent has accepted a request of the program itself.
-    pub(crate) fn note_answer(&self) {
+    pub(crate) fn record_accepted_request(&self) {
         self.was_answered.store(true, Ordering::Relaxed);
         self.answers.notify_one();
     }

@@ -116,7 +116,7 @@ pub async fn with_quorum<T>(
 /// Tells whether any member answers within this time.
 async fn any_member_responds(client: &Client, limit: Duration) -> bool {
     let members = client.members();
-    let looks = members.iter().map(|member| member_view_within(client, member, limit));
+    let looks = members.iter().map(|member| query_member_with_timeout(client, member, limit));
     looks.collect::<FuturesUnordered<_>>().any(async |seen| seen.is_ok()).await
 }
 
@@ -282,7 +282,7 @@ async fn all_member_views(client: &Client) -> Vec<Option<pb::GetClusterResponse>
 
 /// How a member sees the cluster, where it answers.
 pub async fn member_view(client: &Client, member: &str) -> Option<pb::GetClusterResponse> {
-    member_view_within(client, member, STATUS_TIMEOUT).await.ok()
+    query_member_with_timeout(client, member, STATUS_TIMEOUT).await.ok()
 }
 
 /// How the member asked last sees the cluster. One that has just answered may take the whole timeout.
@@ -292,10 +292,10 @@ pub async fn last_member_view(client: &Client) -> Option<pb::GetClusterResponse>
 
 async fn query_last_member(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
     let limit = if client.was_answered() { client.timeout() } else { STATUS_TIMEOUT };
-    member_view_within(client, &client.last_asked(), limit).await
+    query_member_with_timeout(client, &client.last_asked(), limit).await
 }
 
-async fn member_view_within(
+async fn query_member_with_timeout(
     client: &Client,
     member: &str,
     limit: Duration,

@@ -52,18 +52,18 @@ impl Store {
     }
 
     /// The documents that are in no directory, for a caller that persists them elsewhere.
-    pub fn memory(&self) -> MutexGuard<'_, Documents> {
+    pub fn in_memory_documents(&self) -> MutexGuard<'_, Documents> {
         self.memory.lock()
     }
 
     /// Returns the newest version of a document.
     pub(crate) fn read(&self, name: &str) -> Option<String> {
-        if let Some(text) = self.memory().get(name) {
+        if let Some(text) = self.in_memory_documents().get(name) {
             return Some(text.clone());
         }
         let versions =
             self.directories.iter().filter(|one| has_trusted_owner(one)).filter_map(|directory| {
-                let file = File::open(path(directory, name)).ok()?;
+                let file = File::open(document_path(directory, name)).ok()?;
                 let metadata = file.metadata().ok().filter(|metadata| metadata.uid() == user())?;
                 Some((metadata.modified().ok()?, io::read_to_string(file).ok()?))
             });
@@ -77,9 +77,9 @@ impl Store {
             .iter()
             .any(|directory| write_to_directory(directory, name, text).is_ok())
         {
-            self.memory().remove(name);
+            self.in_memory_documents().remove(name);
         } else {
-            self.memory().insert(name.to_owned(), text.to_owned());
+            self.in_memory_documents().insert(name.to_owned(), text.to_owned());
         }
     }
 
@@ -88,9 +88,9 @@ impl Store {
         if self.directories.is_empty() {
             return true;
         }
-        let unwritten = self.memory().clone();
+        let unwritten = self.in_memory_documents().clone();
         unwritten.iter().for_each(|(name, text)| self.write(name, text));
-        self.memory().is_empty()
+        self.in_memory_documents().is_empty()
     }
 }
 
@@ -103,7 +103,7 @@ fn user() -> u32 {
     rustix::process::geteuid().as_raw()
 }
 
-fn path(directory: &Path, name: &str) -> PathBuf {
+fn document_path(directory: &Path, name: &str) -> PathBuf {
     directory.join(format!(".holdfast-{}-{name}", user()))
 }
 
@@ -123,8 +123,8 @@ fn write_to_directory(directory: &Path, name: &str, text: &str) -> io::Result<()
     let mut draft = tempfile::NamedTempFile::with_prefix_in(&prefix, directory)?;
     draft.write_all(text.as_bytes())?;
     draft.as_file().sync_all()?;
-    match draft.persist(path(directory, name)) {
-        Ok(_) => remove_drafts(directory, &prefix),
+    match draft.persist(document_path(directory, name)) {
+        Ok(_) => remove_temporary_files(directory, &prefix),
         // A concurrent write has succeeded and removed this draft, so it counts as the later one.
         Err(failed) if failed.error.kind() == io::ErrorKind::NotFound => {}
         Err(failed) => return Err(failed.error),
@@ -133,7 +133,7 @@ fn write_to_directory(directory: &Path, name: &str, text: &str) -> io::Result<()
 }
 
 /// Removes the drafts that killed processes have left, as far as possible.
-fn remove_drafts(directory: &Path, prefix: &str) {
+fn remove_temporary_files(directory: &Path, prefix: &str) {
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(prefix) {
             drop(fs::remove_file(entry.path()));
@@ -150,7 +150,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let other = dir.path().join("other");
         fs::write(&other, "kept").unwrap();
-        std::os::unix::fs::symlink(&other, path(dir.path(), MEMBERS)).unwrap();
+        std::os::unix::fs::symlink(&other, document_path(dir.path(), MEMBERS)).unwrap();
         write_to_directory(dir.path(), MEMBERS, "a1").unwrap();
         assert_eq!(fs::read_to_string(other).unwrap(), "kept");
     }

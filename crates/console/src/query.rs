@@ -51,7 +51,7 @@ pub(crate) fn split_matchers(text: &str) -> Vec<String> {
     for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
         match part.parse::<Matchers>() {
             Ok(list) if part.contains(',') => matchers.extend(list.iter().map(ToString::to_string)),
-            _ if is_spaced_list(part) => {
+            _ if is_space_separated_list(part) => {
                 matchers.extend(part.split_whitespace().map(str::to_owned))
             }
             _ => matchers.push(part.to_owned()),
@@ -60,7 +60,7 @@ pub(crate) fn split_matchers(text: &str) -> Vec<String> {
     matchers
 }
 
-fn is_spaced_list(text: &str) -> bool {
+fn is_space_separated_list(text: &str) -> bool {
     text.split_whitespace()
         .all(|word| word.matches('"').count().is_multiple_of(2) && word.parse::<Matcher>().is_ok())
 }

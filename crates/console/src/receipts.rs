@@ -26,12 +26,13 @@ impl Receipts {
 
     /// Returns the receipt for a change that a user has made.
     pub(crate) fn issue(&self, user: &str, kind: Kind, now_ms: u64) -> String {
-        self.sealer.seal(&context(user), &(kind.name(), now_ms + LIFETIME_MS))
+        self.sealer.seal(&sealing_context(user), &(kind.name(), now_ms + LIFETIME_MS))
     }
 
     /// Returns the message of a receipt once per agent, and only to the user who made the change.
     pub(crate) fn take(&self, user: &str, receipt: &str, now_ms: u64) -> Option<&'static str> {
-        let (kind, expires_at_ms): (String, u64) = self.sealer.open(&context(user), receipt)?;
+        let (kind, expires_at_ms): (String, u64) =
+            self.sealer.open(&sealing_context(user), receipt)?;
         let mut shown = self.shown.lock();
         if expires_at_ms <= now_ms || shown.iter().any(|earlier| earlier == receipt) {
             return None;
@@ -42,7 +43,7 @@ impl Receipts {
     }
 }
 
-fn context(user: &str) -> String {
+fn sealing_context(user: &str) -> String {
     format!("receipt {user}")
 }
 

@@ -17,13 +17,13 @@ pub(crate) struct Sealer {
 
 impl Sealer {
     pub(crate) fn new(keys: impl Fn() -> Vec<[u8; 32]> + Send + Sync + 'static) -> Self {
-        Self { shared_keys: Box::new(keys), local_key: random() }
+        Self { shared_keys: Box::new(keys), local_key: random_bytes() }
     }
 
     /// Returns text that is safe in URLs and cookies, and opens only with the same context.
     pub(crate) fn seal(&self, context: &str, value: &impl Serialize) -> String {
         let key = (self.shared_keys)().first().copied().unwrap_or(self.local_key);
-        let nonce = random::<NONCE_LEN>();
+        let nonce = random_bytes::<NONCE_LEN>();
         let mut bytes = serde_json::to_vec(value).expect("texts and numbers are valid JSON");
         cipher(&key)
             .seal_in_place_append_tag(
@@ -52,7 +52,7 @@ fn cipher(key: &[u8; 32]) -> LessSafeKey {
     LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("AES-256 takes 32 bytes"))
 }
 
-fn random<const BYTES: usize>() -> [u8; BYTES] {
+fn random_bytes<const BYTES: usize>() -> [u8; BYTES] {
     let mut bytes = [0; BYTES];
     SystemRandom::new().fill(&mut bytes).expect("the system provides random bytes");
     bytes

@@ -36,7 +36,7 @@ use tonic::metadata::MetadataValue;
 
 pub use self::sessions::{Session, SessionHost};
 use self::sign_in::{MAX_TARGET, Notice, Prompt};
-use self::sign_out::SignedOut;
+use self::sign_out::EndedSessions;
 use crate::actions::unsent_link;
 use crate::app::{FORM_BYTES, Pages, Viewer, asset};
 use crate::browser::{is_from_origin, secured};
@@ -73,7 +73,7 @@ pub struct SharedConsole {
     config: SharedConsoleConfig,
     pages: Pages,
     host: Arc<dyn SessionHost>,
-    signed_out: SignedOut,
+    signed_out: EndedSessions,
     /// A queue for each issuer, so that one that is down does not delay the others.
     sign_ins: Vec<Semaphore>,
 }
@@ -92,7 +92,7 @@ impl SharedConsole {
         host: Arc<dyn SessionHost>,
     ) -> Self {
         let sign_ins = config.issuers.iter().map(|_| Semaphore::new(SIGN_INS_AT_ONCE)).collect();
-        Self { config, pages, host, signed_out: SignedOut::default(), sign_ins }
+        Self { config, pages, host, signed_out: EndedSessions::default(), sign_ins }
     }
 
     /// Responds to any request.
@@ -122,7 +122,7 @@ impl SharedConsole {
             }
             (&Method::GET, "auth/sign-in") => return self.start_sign_in("/", Prompt::Always).await,
             (&Method::GET, sign_in::START_SIGN_IN_PATH) => {
-                return self.start_chosen_sign_in(&head).await;
+                return self.handle_issuer_choice(&head).await;
             }
             (&Method::GET, "auth/signed-out") => return Notice::signed_out().into_response(),
             (&Method::POST, "auth/sign-out") => return self.sign_out(&head.headers).await,

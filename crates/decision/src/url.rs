@@ -77,7 +77,7 @@ fn reply(source: &Source, uri: &Uri) -> Reply {
         .find_map(|(prefix, wanted)| Some((Target::parse(path.strip_prefix(prefix)?)?, wanted)));
     let Some((target, wanted)) = asked else {
         let next = format!("request /served/ or /not-served/, followed by {FORMS}");
-        return not_found("this is not a valid URL of the decision API", &next);
+        return not_found_reply("this is not a valid URL of the decision API", &next);
     };
     let decisions = source.latest();
     let is_stale = source.is_stale(&decisions, &target.service);
@@ -112,12 +112,12 @@ fn describe(target: &Target, finding: Finding, wanted: bool) -> Reply {
                 if is_served == wanted { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
             (status, if is_served { "served" } else { "not_served" }, body)
         }
-        Finding::NoSuchPart => not_found(
+        Finding::NoSuchPart => not_found_reply(
             &format!("service {service} has no such pool or endpoint"),
             &format!("holdfast status {service}"),
         ),
         Finding::NoSuchService => {
-            not_found(&format!("there is no service {service}"), "holdfast service list")
+            not_found_reply(&format!("there is no service {service}"), "holdfast service list")
         }
         Finding::Unknown => error(
             StatusCode::MISDIRECTED_REQUEST,
@@ -128,7 +128,7 @@ fn describe(target: &Target, finding: Finding, wanted: bool) -> Reply {
     }
 }
 
-fn not_found(what: &str, next: &str) -> Reply {
+fn not_found_reply(what: &str, next: &str) -> Reply {
     error(StatusCode::NOT_FOUND, "not_found", what, next)
 }
 

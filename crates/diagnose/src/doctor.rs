@@ -137,7 +137,7 @@ async fn check_replicated_state(facts: &Facts, survey: &Survey) -> Vec<Finding> 
     findings.extend(zones::check(facts.zones().await));
     findings.extend(zone_data::check(&facts.client()).await);
     findings.extend(access::check(facts).await);
-    findings.extend(access::open_registration(facts, &survey.cluster).await);
+    findings.extend(access::check_open_registration(facts, &survey.cluster).await);
     findings
 }
 

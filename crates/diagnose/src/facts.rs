@@ -167,7 +167,7 @@ impl Facts {
 
     pub(crate) async fn plan_checks(&self) -> Result<&[pb::PlanCheck], Failure> {
         let client = self.client();
-        let read = reads::plan_checks(&client, self.stale);
+        let read = reads::list_plan_checks(&client, self.stale);
         get_or_fetch(&self.plan_checks, Box::pin(read)).await.map(Vec::as_slice)
     }
 

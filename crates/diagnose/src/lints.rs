@@ -59,7 +59,7 @@ fn lint(
     for resource in
         resources.iter().filter(|resource| resource.spec.kind() != ResourceKind::Silence)
     {
-        for text in lints::of_resource(resource) {
+        for text in lints::matcher_value_warnings(resource) {
             let next = format!("holdfast edit {} {}", resource.spec.kind().noun(), resource.name);
             findings.push(Finding::warning(CHECK, text, next));
         }

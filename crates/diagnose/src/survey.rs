@@ -170,11 +170,14 @@ pub async fn leader_view(client: &Client) -> Result<pb::GetClusterResponse, Fail
         // It may be cut off or left behind, and the others go on.
         first = most_authoritative_view(first, collect_views(client, &client.members()).await);
     }
-    Ok(follow_leader(client, first).await)
+    Ok(fetch_leader_view(client, first).await)
 }
 
 /// Asks the leader that `first` names, and falls back to `first`.
-async fn follow_leader(client: &Client, first: pb::GetClusterResponse) -> pb::GetClusterResponse {
+async fn fetch_leader_view(
+    client: &Client,
+    first: pb::GetClusterResponse,
+) -> pb::GetClusterResponse {
     let leader = first.members.iter().find(|member| member.leader);
     let elsewhere =
         leader.filter(|leader| first.node.as_ref().is_none_or(|node| node.id != leader.id));
@@ -246,7 +249,7 @@ pub async fn survey(client: &Client, with_state_hash: bool) -> Result<Survey, Fa
         // The request may have been passed on to an agent that has lost the region's data.
         let in_region = global.value.members.into_iter().filter(|member| member.region == *region);
         let in_region: Vec<String> = in_region.map(|member| member.api_address).collect();
-        cluster = follow_leader(
+        cluster = fetch_leader_view(
             client,
             most_authoritative_view(cluster, collect_views(client, &in_region).await),
         )
@@ -257,7 +260,7 @@ pub async fn survey(client: &Client, with_state_hash: bool) -> Result<Survey, Fa
         let known = cluster.members.iter().take(MAX_MEMBERS);
         let known: Vec<String> = known.map(|member| member.api_address.clone()).collect();
         let others = collect_views(client, &known).await;
-        cluster = follow_leader(client, most_authoritative_view(cluster, others)).await;
+        cluster = fetch_leader_view(client, most_authoritative_view(cluster, others)).await;
     }
     if cluster.members.is_empty() {
         // A group that stopped as it started knows none: whoever answers is one.

@@ -124,7 +124,7 @@ async fn single(method: &Method, mut messages: Streaming<Bytes>) -> Result<Respo
     let mut body = Vec::new();
     json::write(&message, &mut body)?;
     if method.rpc.full_name() == manifests::METHOD
-        && let Some(refusal) = manifests::refusal(&message, &body)?
+        && let Some(refusal) = manifests::to_error_response(&message, &body)?
     {
         return Ok(refusal);
     }

@@ -24,7 +24,7 @@ pub(crate) fn parse_request(
     body: &[u8],
 ) -> Result<DynamicMessage, ApiError> {
     let query = head.uri.query().unwrap_or_default();
-    let mut message = if is_file(head, body) {
+    let mut message = if is_manifest_file(head, body) {
         let text =
             std::str::from_utf8(body).map_err(|_| ApiError::invalid("body", "it is not UTF-8"))?;
         let mut message = query::message(input, url::form_urlencoded::parse(query.as_bytes()))?;
@@ -42,7 +42,7 @@ pub(crate) fn parse_request(
     Ok(message)
 }
 
-fn is_file(head: &Parts, body: &[u8]) -> bool {
+fn is_manifest_file(head: &Parts, body: &[u8]) -> bool {
     let content_type = head.headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok());
     if content_type.is_some_and(|name| name.contains("yaml"))
         || !body.trim_ascii_start().starts_with(b"{")
@@ -55,7 +55,7 @@ fn is_file(head: &Parts, body: &[u8]) -> bool {
 }
 
 /// Turns a response with errors into an HTTP error, which keeps the response's fields.
-pub(crate) fn refusal(
+pub(crate) fn to_error_response(
     response: &DynamicMessage,
     written: &[u8],
 ) -> Result<Option<Response>, ApiError> {

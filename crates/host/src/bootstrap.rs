@@ -10,7 +10,7 @@ pub const PERMIT_FILE: &str = "bootstrap";
 /// Returns `true` if `holdfast init` created the configuration `text`, which is stored at `path`.
 ///
 /// Tools that rewrite TOML drop the comment, so the files beside it count too.
-pub fn is_from_init(text: &str, path: &Path) -> bool {
+pub fn was_created_by_init(text: &str, path: &Path) -> bool {
     let is_beside = |name: &&str| path.with_file_name(name).exists();
     text.contains("# Created by `holdfast init`.")
         || ["join.token", "operator.pem", "tls/agent.pem"].iter().all(is_beside)

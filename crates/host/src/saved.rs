@@ -42,7 +42,7 @@ pub fn text(bytes: Vec<u8>) -> Result<String, String> {
 }
 
 /// Like [`text`], for a format that also allows bytes that are not UTF-8.
-pub fn text_or_bytes(bytes: Vec<u8>) -> Vec<u8> {
+pub fn decode_text_or_keep_bytes(bytes: Vec<u8>) -> Vec<u8> {
     match text(bytes.clone()) {
         Ok(text) => text.into_bytes(),
         Err(_) if has_cr_line_ends(&bytes) && !bytes.contains(&0) => {
@@ -59,7 +59,10 @@ fn has_cr_line_ends(bytes: &[u8]) -> bool {
 }
 
 /// Decodes a PEM file. Errors: its encoding is wrong, or `why_not` says what it is instead.
-pub fn pem_text(bytes: Vec<u8>, why_not: fn(&[u8]) -> &'static str) -> Result<String, String> {
+pub fn decode_pem_file(
+    bytes: Vec<u8>,
+    why_not: fn(&[u8]) -> &'static str,
+) -> Result<String, String> {
     // UTF-16 has zeros between the letters.
     let letters: Vec<u8> = bytes.iter().copied().filter(|byte| *byte != 0).collect();
     let is_text = String::from_utf8_lossy(&letters).contains("-----BEGIN ");
@@ -113,7 +116,7 @@ pub fn lookalike(line: &str) -> Option<&'static str> {
 /// Finds the first line of YAML with a [`lookalike`] in its indentation or around its key.
 ///
 /// The parser takes such a line for text, and often fails only at a later one.
-pub fn lookalike_in_yaml(text: &str) -> Option<(usize, &'static str)> {
+pub fn find_yaml_lookalike_character(text: &str) -> Option<(usize, &'static str)> {
     let in_line = |line: &str| {
         let content = line.trim_start();
         let is_blank = |one: char| one.is_whitespace() || one == '\u{200b}';
@@ -156,7 +159,7 @@ mod tests {
     #[test]
     fn carriage_returns_end_lines_only_in_a_file_without_line_feeds() {
         assert_eq!(text(b"a\rb\r".into()).as_deref(), Ok("a\nb\n"));
-        assert_eq!(text_or_bytes(b"; gr\xf6\xdfe\rb\n".into()), b"; gr\xf6\xdfe\nb\n");
+        assert_eq!(decode_text_or_keep_bytes(b"; gr\xf6\xdfe\rb\n".into()), b"; gr\xf6\xdfe\nb\n");
         for unchanged in ["a\r\n", "a\r\nb\r\n", "a \"x\ry\"\nb\n"] {
             assert_eq!(text(unchanged.into()).as_deref(), Ok(unchanged));
         }
@@ -164,8 +167,9 @@ mod tests {
 
     #[test]
     fn a_no_break_space_is_found_in_the_syntax_of_yaml_and_not_in_its_values() {
-        let line =
-            |text: &str| lookalike_in_yaml(&text.replace('~', "\u{a0}")).map(|found| found.0);
+        let line = |text: &str| {
+            find_yaml_lookalike_character(&text.replace('~', "\u{a0}")).map(|found| found.0)
+        };
         for wrong in ["~a: b", "a:~b", "a~: b", "a:~", "-~a", "  - a:~b", "---~"] {
             assert_eq!(line(&format!("x: 1\n{wrong}\n")), Some(2), "{wrong}");
         }

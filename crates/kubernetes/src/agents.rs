@@ -42,7 +42,7 @@ impl Agents {
     /// Errors: the certificate files are not usable, even if a renewal has been saved.
     pub(crate) fn check_files(options: &Options) -> Result<()> {
         use TlsError::{AuthorityEnded, Expired, WrongAuthority};
-        match TlsMaterial::load(&files(options), SystemClock.now()) {
+        match TlsMaterial::load(&tls_files(options), SystemClock.now()) {
             Ok(_) | Err(Expired { .. } | AuthorityEnded { .. } | WrongAuthority { .. }) => Ok(()),
             Err(error) => Err(error).context(CERTIFICATE_LOAD_ERROR),
         }
@@ -51,7 +51,7 @@ impl Agents {
     /// Errors: there is no usable certificate.
     pub(crate) fn new(options: &Options, store: Store) -> Result<Self> {
         let certificate =
-            ReloadingCertificate::begin(files(options), store.clone(), SystemClock.now());
+            ReloadingCertificate::begin(tls_files(options), store.clone(), SystemClock.now());
         let security = Security::Mutual(certificate.context(CERTIFICATE_LOAD_ERROR)?);
         let connection = Connection { members: options.agents.clone(), security, group: None };
         let settings = Settings { discovers: true, local_members: Vec::new(), store, report: log };
@@ -83,7 +83,7 @@ impl Agents {
     }
 }
 
-fn files(options: &Options) -> TlsFiles {
+fn tls_files(options: &Options) -> TlsFiles {
     let Options { ca, cert, key, .. } = options;
     TlsFiles { cert: cert.clone(), key: key.clone(), ca: vec![ca.clone()] }
 }

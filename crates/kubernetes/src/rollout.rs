@@ -105,7 +105,9 @@ async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<Pr
     }
     Ok(match step {
         Step::Restart(agent) => {
-            restart(pods, agent).await.with_context(|| format!("cannot restart {}", agent.name))?;
+            restart_pod(pods, agent)
+                .await
+                .with_context(|| format!("cannot restart {}", agent.name))?;
             tracing::info!("restarting {}", agent.name);
             Progress::Restarted
         }
@@ -122,8 +124,8 @@ async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<Pr
 }
 
 /// Removes a pod, unless it has changed since it was read.
-async fn restart(pods: &Api<Pod>, agent: &Agent) -> Result<()> {
-    let unchanged = agent.if_unchanged();
+async fn restart_pod(pods: &Api<Pod>, agent: &Agent) -> Result<()> {
+    let unchanged = agent.conditional_delete_params();
     if agent.health == Health::Stopped {
         // It has no vote to lose, but an exhausted disruption budget would refuse its eviction.
         pods.delete(&agent.name, &unchanged).await?;

@@ -26,14 +26,14 @@ impl SavedState {
 
     /// Returns the store, with the documents of the Lease that can be trusted.
     pub(crate) fn restore(&self, lease: &Lease) -> Store {
-        *self.store.memory() = self.verified_documents(lease).unwrap_or_default();
+        *self.store.in_memory_documents() = self.verified_documents(lease).unwrap_or_default();
         self.store.clone()
     }
 
     /// Writes the store's documents into the Lease.
     pub(crate) fn save(&self, lease: &mut Lease) {
-        let Some(key) = self.key() else { return };
-        let json = serde_json::json!(*self.store.memory()).to_string();
+        let Some(key) = self.read_hmac_key() else { return };
+        let json = serde_json::json!(*self.store.in_memory_documents()).to_string();
         let tag = HEXLOWER.encode(hmac::sign(&key, json.as_bytes()).as_ref());
         let annotations = lease.metadata.annotations.get_or_insert_default();
         annotations.insert(ANNOTATION.to_owned(), format!("{tag} {json}"));
@@ -43,7 +43,7 @@ impl SavedState {
         let (tag, json) = lease.metadata.annotations.as_ref()?.get(ANNOTATION)?.split_once(' ')?;
         let mut documents: Documents = serde_json::from_str(json).ok()?;
         let tag = HEXLOWER.decode(tag.as_bytes()).unwrap_or_default();
-        if hmac::verify(&self.key()?, json.as_bytes(), &tag).is_err() {
+        if hmac::verify(&self.read_hmac_key()?, json.as_bytes(), &tag).is_err() {
             tracing::info!(
                 "the state in the Lease was signed with a different key; restoring only the \
                  member list"
@@ -55,7 +55,7 @@ impl SavedState {
     }
 
     /// Reads the key each time, because the Secret can change.
-    fn key(&self) -> Option<hmac::Key> {
+    fn read_hmac_key(&self) -> Option<hmac::Key> {
         Some(hmac::Key::new(hmac::HMAC_SHA256, &std::fs::read(&self.key_file).ok()?))
     }
 }
@@ -70,13 +70,18 @@ mod tests {
         std::fs::write(key.path(), "a key").unwrap();
         let mut lease = Lease::default();
         let first = SavedState::new(key.path());
-        first.restore(&lease).memory().insert("members".into(), "ns4".into());
-        first.store.memory().insert("renewed".into(), "a CA".into());
+        first.restore(&lease).in_memory_documents().insert("members".into(), "ns4".into());
+        first.store.in_memory_documents().insert("renewed".into(), "a CA".into());
         first.save(&mut lease);
-        assert_eq!(SavedState::new(key.path()).restore(&lease).memory()["renewed"], "a CA");
+        assert_eq!(
+            SavedState::new(key.path()).restore(&lease).in_memory_documents()["renewed"],
+            "a CA"
+        );
 
         let saved = lease.metadata.annotations.as_mut().unwrap().get_mut(ANNOTATION).unwrap();
         *saved = saved.replace("a CA", "another CA");
-        assert!(SavedState::new(key.path()).restore(&lease).memory().keys().eq([MEMBERS]));
+        assert!(
+            SavedState::new(key.path()).restore(&lease).in_memory_documents().keys().eq([MEMBERS])
+        );
     }
 }

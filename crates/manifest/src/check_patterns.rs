@@ -31,7 +31,7 @@ const WIDE_COST: u64 = 20;
 const FOLDING_COST: u64 = 10_000;
 
 /// Returns the regular expressions of a check.
-pub fn patterns(check: &Check) -> Vec<&str> {
+pub fn regex_patterns(check: &Check) -> Vec<&str> {
     let mut found = Vec::new();
     for request in check.kind.http_requests() {
         if let Some(BodyExpectation::Matches(pattern)) = &request.expect_body {
@@ -92,16 +92,18 @@ pub fn without_patterns(check: &Check) -> Check {
 }
 
 /// Refuses the checks of a batch if all their patterns together cost too much.
-pub fn limit_batch<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Result<(), SpecError> {
-    limit(checks.into_iter().flat_map(patterns).map(cost))
+pub fn check_batch_cost<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Result<(), SpecError> {
+    check_total_cost(checks.into_iter().flat_map(regex_patterns).map(pattern_cost))
 }
 
 /// Refuses the checks of one service if their large patterns together cost too much.
-pub fn limit_service(checks: &[Check]) -> Result<(), SpecError> {
-    limit(checks.iter().flat_map(patterns).map(cost).filter(|cost| *cost > LARGE_COST))
+pub fn check_service_cost(checks: &[Check]) -> Result<(), SpecError> {
+    check_total_cost(
+        checks.iter().flat_map(regex_patterns).map(pattern_cost).filter(|cost| *cost > LARGE_COST),
+    )
 }
 
-fn limit(mut costs: impl Iterator<Item = u64>) -> Result<(), SpecError> {
+fn check_total_cost(mut costs: impl Iterator<Item = u64>) -> Result<(), SpecError> {
     costs.try_fold(MAX_REQUEST_COST, u64::checked_sub).map(drop).ok_or_else(|| SpecError {
         field: "checks".to_owned(),
         problem: format!(
@@ -112,7 +114,7 @@ fn limit(mut costs: impl Iterator<Item = u64>) -> Result<(), SpecError> {
     })
 }
 
-fn cost(pattern: &str) -> u64 {
+fn pattern_cost(pattern: &str) -> u64 {
     let text_cost = BASE_COST + pattern.len() as u64;
     // Validation refuses a longer pattern, and one that does not parse, without compiling it.
     if pattern.len() > Check::MAX_BLOB {
@@ -122,7 +124,7 @@ fn cost(pattern: &str) -> u64 {
     let Some(ast) = parse(pattern).or_else(|| parse(&fill_placeholders(pattern))) else {
         return text_cost;
     };
-    let mut estimate = Estimate::default();
+    let mut estimate = SizeEstimator::default();
     let size = estimate.size(&ast);
     let folding = if estimate.ignores_case { estimate.wide_classes * FOLDING_COST } else { 0 };
     text_cost.max(BASE_COST + size + folding)
@@ -144,21 +146,23 @@ fn fill_placeholders(pattern: &str) -> String {
 
 /// Walks a pattern. The parser limits its depth.
 #[derive(Default)]
-struct Estimate {
+struct SizeEstimator {
     ignores_case: bool,
     /// Classes that may span all of Unicode. Each is folded once, however often it repeats.
     wide_classes: u64,
 }
 
-impl Estimate {
+impl SizeEstimator {
     fn size(&mut self, ast: &Ast) -> u64 {
         match ast {
             Ast::Empty(_) | Ast::Literal(_) | Ast::Assertion(_) => 1,
             Ast::Dot(_) => WIDE_COST,
             Ast::ClassPerl(class) => perl_class_size(class),
             Ast::ClassUnicode(_) => self.count_wide_class(UNICODE_CLASS_COST),
-            Ast::ClassBracketed(class) if class.negated => WIDE_COST + self.set_size(&class.kind),
-            Ast::ClassBracketed(class) => self.set_size(&class.kind),
+            Ast::ClassBracketed(class) if class.negated => {
+                WIDE_COST + self.class_set_size(&class.kind)
+            }
+            Ast::ClassBracketed(class) => self.class_set_size(&class.kind),
             Ast::Flags(set) => {
                 self.ignores_case |= ignores_case(&set.flags);
                 1
@@ -177,14 +181,16 @@ impl Estimate {
         }
     }
 
-    fn set_size(&mut self, set: &ClassSet) -> u64 {
+    fn class_set_size(&mut self, set: &ClassSet) -> u64 {
         match set {
-            ClassSet::Item(item) => self.item_size(item),
-            ClassSet::BinaryOp(both) => self.set_size(&both.lhs) + self.set_size(&both.rhs),
+            ClassSet::Item(item) => self.class_item_size(item),
+            ClassSet::BinaryOp(both) => {
+                self.class_set_size(&both.lhs) + self.class_set_size(&both.rhs)
+            }
         }
     }
 
-    fn item_size(&mut self, item: &ClassSetItem) -> u64 {
+    fn class_item_size(&mut self, item: &ClassSetItem) -> u64 {
         match item {
             ClassSetItem::Range(range) if !range.end.c.is_ascii() => {
                 self.count_wide_class(WIDE_COST)
@@ -196,10 +202,10 @@ impl Estimate {
             ClassSetItem::Perl(class) => perl_class_size(class),
             ClassSetItem::Unicode(_) => self.count_wide_class(UNICODE_CLASS_COST),
             ClassSetItem::Bracketed(class) => {
-                let size = self.set_size(&class.kind);
+                let size = self.class_set_size(&class.kind);
                 self.count_wide_class(WIDE_COST + size)
             }
-            ClassSetItem::Union(all) => all.items.iter().map(|one| self.item_size(one)).sum(),
+            ClassSetItem::Union(all) => all.items.iter().map(|one| self.class_item_size(one)).sum(),
             _ => 1,
         }
     }
@@ -251,8 +257,8 @@ mod tests {
             "type: transaction, steps: [{ name: a, type: http, expect: { body_matches: x } }]",
             "type: transaction, steps: [{ name: a, type: http, extract: { a: body x, b: json /b } }]",
         ] {
-            assert_eq!(patterns(&check(keys)), ["x"], "{keys}");
-            assert!(patterns(&without_patterns(&check(keys))).is_empty(), "{keys}");
+            assert_eq!(regex_patterns(&check(keys)), ["x"], "{keys}");
+            assert!(regex_patterns(&without_patterns(&check(keys))).is_empty(), "{keys}");
         }
     }
 
@@ -270,18 +276,18 @@ mod tests {
             (r"(?i)[\s\S]{10}", 10_401),
             ("a{4000000000}{4000000000}{4000000000}", MAX_REPETITION_COST),
         ] {
-            assert_eq!(cost(pattern) - BASE_COST, expected, "{pattern}");
+            assert_eq!(pattern_cost(pattern) - BASE_COST, expected, "{pattern}");
         }
     }
 
     #[test]
     fn a_batch_counts_all_patterns_and_a_service_only_large_ones() {
         let small = vec![check(r"type: http, expect: { body_matches: '\w{20}' }"); 100];
-        assert!(limit_batch(&small[..99]).is_ok());
-        assert!(limit_batch(&small).is_err());
-        assert!(limit_service(&small).is_ok());
+        assert!(check_batch_cost(&small[..99]).is_ok());
+        assert!(check_batch_cost(&small).is_err());
+        assert!(check_service_cost(&small).is_ok());
         let large = vec![check(r"type: http, expect: { body_matches: '\w{256}' }"); 8];
-        assert!(limit_service(&large[..7]).is_ok());
-        assert!(limit_service(&large).is_err());
+        assert!(check_service_cost(&large[..7]).is_ok());
+        assert!(check_service_cost(&large).is_err());
     }
 }

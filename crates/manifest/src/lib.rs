@@ -146,12 +146,12 @@ fn manifests_in(
     format: Format,
     files: &dyn Resolver,
 ) -> Result<Vec<Manifest>, ManifestError> {
-    let numbered = documents_in(text, format)?.into_iter().zip(1..);
+    let numbered = deserialize_documents(text, format)?.into_iter().zip(1..);
     let each = numbered.map(|(document, number)| document.into_manifests(number, files));
     Ok(each.collect::<Result<Vec<_>, _>>()?.into_iter().flatten().collect())
 }
 
-fn documents_in(text: &str, format: Format) -> Result<Vec<Document>, ManifestError> {
+fn deserialize_documents(text: &str, format: Format) -> Result<Vec<Document>, ManifestError> {
     if text.len() > MAX_BYTES {
         return Err(ManifestError::TooLarge { bytes: text.len() });
     }

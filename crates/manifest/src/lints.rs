@@ -20,11 +20,13 @@ use holdfast_wire::pb::v1 as pb;
 
 pub use self::journeys::unheard;
 pub use self::label_values::{KnownLabelValues, matchers_of, parse_matchers};
-pub use self::labels::{declared_by, label_name_warnings, of_resource, unknown_labels};
+pub use self::labels::{
+    declared_by, label_name_warnings, matcher_value_warnings, unknown_label_warnings,
+};
 pub use self::owners::{missing_owner_keys, review_due};
-pub use self::records::of_zone;
+pub use self::records::zone_warnings;
 pub use self::targets::{
-    MAX_NAME_LOOKUPS, is_missing, missing_target, names_of_services, undeclared,
+    MAX_NAME_LOOKUPS, is_missing, missing_target_warning, names_of_services, undeclared,
 };
 use crate::check::ineffective_keys;
 
@@ -168,11 +170,11 @@ pub fn plaintext_secrets_warning(
 
 /// A key that a zone names and that does not exist; it may come later, so this is no error.
 pub fn missing_key(zone: impl std::fmt::Display, missing: &pb::MissingKey) -> String {
-    missing_key_in(None, zone, missing)
+    missing_key_warning_in_group(None, zone, missing)
 }
 
 /// As [`missing_key`], for a zone that may be in a region group.
-pub fn missing_key_in(
+pub fn missing_key_warning_in_group(
     group: Option<&str>,
     zone: impl std::fmt::Display,
     missing: &pb::MissingKey,

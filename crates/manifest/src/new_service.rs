@@ -165,14 +165,17 @@ impl NewService {
                 format!("        - {{ name: {name}, address: {address} }}")
             }));
         }
-        lines.push(format!("  checks:\n    - {{ {} }}", self.check_keys(defaults).join(", ")));
+        lines.push(format!(
+            "  checks:\n    - {{ {} }}",
+            self.health_check_keys(defaults).join(", ")
+        ));
         if defaults == Defaults::Current {
             lines.push(format!("  failover: {{ max_failure_percent: {MAX_FAILURE_PERCENT} }}"));
         }
         lines.join("\n") + "\n"
     }
 
-    fn check_keys(&self, defaults: Defaults) -> Vec<String> {
+    fn health_check_keys(&self, defaults: Defaults) -> Vec<String> {
         let NewCheck { protocol, path, host } = &self.check;
         let mut keys = vec![format!("name: {protocol}"), format!("type: {protocol}")];
         keys.extend(path.iter().map(|path| format!("path: {}", quoted(path))));

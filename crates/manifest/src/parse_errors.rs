@@ -1,7 +1,7 @@
 //! Rewrites YAML and TOML parser errors in manifest terms.
 
 use holdfast_host::mistakes;
-use holdfast_host::saved::{lookalike, lookalike_in_yaml};
+use holdfast_host::saved::{find_yaml_lookalike_character, lookalike};
 use holdfast_ops::alert::AlertRoute;
 use holdfast_ops::resource::{Receiver, ResourceSpec};
 use holdfast_types::spec::SpecError;
@@ -36,7 +36,7 @@ pub(super) fn in_words(message: String, text: &str, position: Option<Position>) 
     if let Some(odd) = line.and_then(lookalike) {
         return format!("the line contains {odd} ({message})");
     }
-    if let Some((number, odd)) = lookalike_in_yaml(text) {
+    if let Some((number, odd)) = find_yaml_lookalike_character(text) {
         return format!("line {number} contains {odd} ({message})");
     }
     // An empty value of YAML has words of its own.
@@ -154,7 +154,9 @@ pub(super) fn needs_keys(keys: &str) -> String {
 
 /// Whether a line is not what it looks like: its blanks, a marker that is none, or a title.
 pub(super) fn has_odd_line(text: &str) -> bool {
-    lookalike_in_yaml(text).is_some() || odd_marker(text).is_some() || title(text).is_some()
+    find_yaml_lookalike_character(text).is_some()
+        || odd_marker(text).is_some()
+        || title(text).is_some()
 }
 
 /// The first line that looks like the `---` between two documents, and is none.

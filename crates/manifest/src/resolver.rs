@@ -27,7 +27,7 @@ pub struct NoFiles;
 
 impl Resolver for NoFiles {
     fn read(&self, _: &str) -> io::Result<Vec<u8>> {
-        Err(not_attached())
+        Err(missing_attachment_error())
     }
 }
 
@@ -37,11 +37,11 @@ pub struct Attachments(pub BTreeMap<String, Vec<u8>>);
 
 impl Resolver for Attachments {
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
-        self.0.get(name).cloned().ok_or_else(not_attached)
+        self.0.get(name).cloned().ok_or_else(missing_attachment_error)
     }
 }
 
-fn not_attached() -> io::Error {
+fn missing_attachment_error() -> io::Error {
     io::Error::new(
         io::ErrorKind::NotFound,
         "the file was not sent with the manifest; attach it under this name, or put its content \

@@ -96,11 +96,11 @@ impl Serialize for Codes {
 pub(crate) struct Bytes(pub(crate) Vec<u8>);
 
 impl Bytes {
-    pub(crate) fn or_empty(bytes: Option<Self>) -> Vec<u8> {
+    pub(crate) fn unwrap_or_empty(bytes: Option<Self>) -> Vec<u8> {
         bytes.map_or_else(Vec::new, |bytes| bytes.0)
     }
 
-    pub(crate) fn non_empty(data: &[u8]) -> Option<Self> {
+    pub(crate) fn from_non_empty(data: &[u8]) -> Option<Self> {
         (!data.is_empty()).then(|| Self(data.to_vec()))
     }
 }

@@ -18,7 +18,8 @@ use serde_saphyr::NonFiniteFloatPolicy;
 
 use crate::{
     Attachments, Document, Form, Format, Manifest, ManifestError, ParserError, Resolver,
-    TextPosition, documents_in, from_yaml_with_options, indent, marked, parse_errors, variables,
+    TextPosition, deserialize_documents, from_yaml_with_options, indent, marked, parse_errors,
+    variables,
 };
 
 /// The size limit of the text of a request.
@@ -60,11 +61,14 @@ pub fn parse_untrusted(
             return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
         }
         scan::<narrow::KeyLimitCheck>(&text, node_limit(&text))
-            .map_err(|error| vec![truncate_error(scan_error(&text, is_json, error))])?;
+            .map_err(|error| vec![truncate_error(convert_scan_error(&text, is_json, error))])?;
     }
     variables::current(|variables| variables.pass_over(&text));
-    let documents = variables::with_limit(MAX_EXPANDED_BYTES, || read_documents(&text, format))
-        .ok_or_else(|| limit_exceeded_errors(MAX_EXPANDED_BYTES, "bytes inserted by variables"))?;
+    let documents =
+        variables::with_expansion_limit(MAX_EXPANDED_BYTES, || read_documents(&text, format))
+            .ok_or_else(|| {
+                limit_exceeded_errors(MAX_EXPANDED_BYTES, "bytes inserted by variables")
+            })?;
     if documents.len() > MAX_REQUEST_DOCUMENTS {
         return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
     }
@@ -123,7 +127,7 @@ pub(crate) fn expands_beyond_its_length(text: &str) -> bool {
     text.contains('*') && scan::<IgnoredAny>(text, text.trim_start().len()).is_err_and(is_limit)
 }
 
-fn scan_error(text: &str, is_json: bool, (place, message): ParserError) -> ManifestError {
+fn convert_scan_error(text: &str, is_json: bool, (place, message): ParserError) -> ManifestError {
     let limit = match parse_errors::breached_limit(&message) {
         Some("Documents") => Some((MAX_REQUEST_DOCUMENTS, "documents")),
         Some("Nodes" | "Events") => {
@@ -139,7 +143,8 @@ fn scan_error(text: &str, is_json: bool, (place, message): ParserError) -> Manif
         return ManifestError::Shape { place: TextPosition(place), message };
     }
     if !is_json
-        && let Some((place, message)) = place.and_then(|(line, _)| indent::at_line(text, line))
+        && let Some((place, message)) =
+            place.and_then(|(line, _)| indent::find_misplaced_at_line(text, line))
     {
         return ManifestError::Shape { place: TextPosition(Some(place)), message };
     }
@@ -151,22 +156,23 @@ fn scan_error(text: &str, is_json: bool, (place, message): ParserError) -> Manif
 
 /// The parser stops at its first error, so a text that has one is read again document by document.
 fn read_documents(text: &str, format: Format) -> Vec<Result<Document, ManifestError>> {
-    let first_error = match documents_in(text, format) {
+    let first_error = match deserialize_documents(text, format) {
         Ok(documents) => return documents.into_iter().map(Ok).collect(),
         Err(error) => error,
     };
-    let ranges = split::documents(text).filter(|ranges| format == Format::Yaml && ranges.len() > 1);
+    let ranges =
+        split::document_ranges(text).filter(|ranges| format == Format::Yaml && ranges.len() > 1);
     let mut results = Vec::new();
     let mut errors = 0;
     let mut bytes_reread = 0;
     for range in ranges.unwrap_or_default() {
-        match documents_in(&text[range.clone()], format) {
+        match deserialize_documents(&text[range.clone()], format) {
             Ok(documents) => results.extend(documents.into_iter().map(Ok)),
             Err(ManifestError::Empty) => {}
             Err(error) => {
                 let padded = split::pad_to_source_position(text, range);
                 results.push(Err(truncate_error(
-                    documents_in(&padded, format).err().unwrap_or(error),
+                    deserialize_documents(&padded, format).err().unwrap_or(error),
                 )));
                 errors += 1;
                 bytes_reread += padded.len();

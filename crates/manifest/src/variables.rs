@@ -54,7 +54,7 @@ pub(super) fn current<T>(read: impl FnOnce(&Variables) -> T) -> T {
 }
 
 /// Calls `read`. Returns `None` if its variables insert more than `limit` bytes.
-pub(super) fn with_limit<T>(limit: usize, read: impl FnOnce() -> T) -> Option<T> {
+pub(super) fn with_expansion_limit<T>(limit: usize, read: impl FnOnce() -> T) -> Option<T> {
     BYTES_LEFT.set(limit + 1);
     let result = read();
     (BYTES_LEFT.replace(usize::MAX) > 0).then_some(result)

@@ -82,7 +82,7 @@ impl Issuer {
         let mut claims = self.provider.await_verified_claims(&tokens.id_token, &client.id).await?;
         self.config.require.check(&claims)?;
         if let Some(access_token) = &tokens.access_token {
-            claims = self.provider.with_userinfo(claims, access_token).await?;
+            claims = self.provider.add_userinfo_claims(claims, access_token).await?;
         }
         self.config.claims.read(&claims)
     }
@@ -137,13 +137,14 @@ pub struct Issuers(pub Vec<Issuer>);
 
 impl Issuers {
     /// Returns the issuers for people.
-    pub fn for_people(&self) -> impl Iterator<Item = &Issuer> {
+    pub fn user_issuers(&self) -> impl Iterator<Item = &Issuer> {
         self.0.iter().filter(|issuer| issuer.config.kind == IssuerKind::People)
     }
 
     /// Returns the `www-authenticate` value that names the issuers for people.
     pub fn challenge(&self) -> String {
-        let all: Vec<String> = self.for_people().map(|it| it.config.provider.to_string()).collect();
+        let all: Vec<String> =
+            self.user_issuers().map(|it| it.config.provider.to_string()).collect();
         if all.is_empty() { "Bearer".to_owned() } else { all.join(", ") }
     }
 
@@ -156,12 +157,12 @@ impl Issuers {
     pub fn verify(&self, bearer: &str) -> Result<(&Issuer, Identity), OidcError> {
         let (id_token, access_token) = split_tokens(bearer)?;
         read_header(id_token)?;
-        let issuer = self.select(&unverified_claims(id_token)?)?;
+        let issuer = self.find_by_claims(&unverified_claims(id_token)?)?;
         Ok((issuer, issuer.verify(id_token, access_token)?))
     }
 
     /// Finds the issuer of a token. One with the audiences of both kinds is a workload's.
-    fn select(&self, claims: &Value) -> Result<&Issuer, OidcError> {
+    fn find_by_claims(&self, claims: &Value) -> Result<&Issuer, OidcError> {
         let url = claims["iss"].as_str().unwrap_or_default();
         let candidates = self.0.iter().filter(|issuer| issuer.provider.issuer == url);
         let best = candidates.max_by_key(|issuer| {

@@ -32,7 +32,7 @@ impl Provider {
         let scope = client.login_scope(&*self.metadata().await?);
         let can_retry = !client.exact_scopes && scope.split(' ').any(|it| it == OFFLINE_ACCESS);
         match self.run_flow(challenge, &client, show).await {
-            Err(FlowError::Refused(refusal)) if can_retry && refusal.is_about_scopes() => {}
+            Err(FlowError::Refused(refusal)) if can_retry && refusal.is_scope_error() => {}
             result => return Ok(result?),
         }
         show(LoginStep::RetryWithoutOfflineAccess);

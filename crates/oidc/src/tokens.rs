@@ -112,7 +112,7 @@ pub(crate) struct Refusal {
 
 impl Refusal {
     /// Keycloak responds `not_allowed` to a user who may not have offline tokens.
-    pub(crate) fn is_about_scopes(&self) -> bool {
+    pub(crate) fn is_scope_error(&self) -> bool {
         matches!(self.error.as_str(), "invalid_scope" | "not_allowed")
             || self.mentions(OFFLINE_ACCESS)
     }
@@ -153,12 +153,12 @@ impl From<FlowError> for OidcError {
 
 impl From<Refusal> for OidcError {
     fn from(refusal: Refusal) -> Self {
-        let is_about_scopes = refusal.is_about_scopes();
+        let is_scope_error = refusal.is_scope_error();
         let Refusal { error, error_description } = refusal;
         let next_step = match error.as_str() {
             "invalid_grant" | "expired_token" => OidcError::SIGN_IN,
             "access_denied" => &format!("{} and approve the request", OidcError::SIGN_IN),
-            _ if is_about_scopes => {
+            _ if is_scope_error => {
                 "set oidc.scopes in the agents' configuration to the scopes that users may request"
             }
             _ => "check the client's id, secret and allowed grant types at the identity provider",

@@ -68,7 +68,7 @@ fn check_access_token(claims: &Value, access_token: &str) -> Result<(), OidcErro
 
 impl Provider {
     /// Adds the claims that a verified ID token lacks.
-    pub(crate) async fn with_userinfo(
+    pub(crate) async fn add_userinfo_claims(
         &self,
         claims: Value,
         access_token: &str,
@@ -135,7 +135,7 @@ impl UserinfoCache {
             return entry.result.clone().unwrap_or_else(|| Err(pending()));
         }
         let subject = claims["sub"].clone();
-        if !make_room(&mut entries, &subject, now) {
+        if !evict_for_new_query(&mut entries, &subject, now) {
             return Err(pending());
         }
         entries.insert(key, Entry { subject, expires_at: now + QUERY_LIFETIME, result: None });
@@ -143,7 +143,7 @@ impl UserinfoCache {
         let provider = provider.clone();
         let names = names.clone();
         tokio::spawn(async move {
-            let claims = provider.with_userinfo(claims, &access_token).await;
+            let claims = provider.add_userinfo_claims(claims, &access_token).await;
             cache.finish(key, claims.and_then(|claims| names.read(&claims)), provider.clock.now());
         });
         Err(pending())
@@ -158,7 +158,11 @@ impl UserinfoCache {
 }
 
 /// Removes old entries, and returns `true` if a query for this subject may start.
-fn make_room(entries: &mut BTreeMap<Hash, Entry>, subject: &Value, now: Timestamp) -> bool {
+fn evict_for_new_query(
+    entries: &mut BTreeMap<Hash, Entry>,
+    subject: &Value,
+    now: Timestamp,
+) -> bool {
     entries.retain(|_, entry| now < entry.expires_at);
     let running: Vec<&Entry> = entries.values().filter(|entry| entry.result.is_none()).collect();
     if running.len() >= MAX_QUERIES || running.iter().any(|entry| entry.subject == *subject) {

@@ -134,13 +134,13 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
             "the failover rules did not reach a stable result: report a bug with this log"
                 .to_owned()
         }
-        Event::MoveBlocked(e) => sentence::blocked_sentence(e.wanted.as_ref(), e.reason()),
+        Event::MoveBlocked(e) => sentence::blocked_change_sentence(e.wanted.as_ref(), e.reason()),
         Event::MoveWithheld(e) => {
             format!("would answer {}", sentence::answer(e.wanted.as_ref()))
         }
         Event::OverrideSet(order) => format!(
             "{} by {} until {}: {} (override {})",
-            humanize::stored_override(order),
+            humanize::describe_stored_override(order),
             order.actor,
             humanize::moment(order.expires_at_ms),
             with_ticket(&order.reason, &order.ticket),
@@ -149,7 +149,8 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         Event::OverrideEnded(e) => {
             let order = e.r#override.as_ref();
             let number = order.map_or(0, |order| order.id);
-            let what = order.map_or_else(|| humanize::order(None), humanize::stored_override);
+            let what =
+                order.map_or_else(|| humanize::order(None), humanize::describe_stored_override);
             with_reason(format!("{what} ended by {} (override {number})", e.by), &reason(&e.reason))
         }
         Event::Guided(change) => guided(change).unwrap_or_default(),
@@ -288,7 +289,7 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         Event::ObserverHeard(e) => format!("agent {}", e.agent),
         Event::ObserverCertified(e) => format!("agent {} signs its check results", e.agent),
         Event::TermBegan(e) => format!("{}: agent {} is the leader", e.term, e.leader),
-        Event::EjectionChanged(e) => ejection(e),
+        Event::EjectionChanged(e) => describe_ejection(e),
         Event::MonitoringChanged(e) => {
             with_reason(String::from(if e.running { "resumed" } else { "stopped" }), &e.reason)
         }
@@ -438,7 +439,7 @@ fn with_reason(text: String, reason: &str) -> String {
 }
 
 /// Describes the start or end of an ejection.
-pub fn ejection(event: &pb::EjectionChanged) -> String {
+pub fn describe_ejection(event: &pb::EjectionChanged) -> String {
     let pb::EjectionChanged { endpoint, ejected, failure_percent } = event;
     if *ejected {
         format!("{endpoint} was ejected for failing {failure_percent}% of its probes")

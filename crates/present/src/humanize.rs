@@ -251,7 +251,7 @@ pub fn all_down(policy: &pb::AllDown) -> String {
 }
 
 /// Describes what the all-down policy does, as a clause.
-pub(crate) fn all_down_effect(policy: &pb::AllDown) -> String {
+pub(crate) fn describe_all_down_effect(policy: &pb::AllDown) -> String {
     match AllDown::from_proto(policy.clone()) {
         Ok(AllDown::FailOpen) => "all endpoints are served".to_owned(),
         Ok(AllDown::LastKnownGood) => "the last healthy answer is served".to_owned(),
@@ -283,7 +283,7 @@ pub fn order(order: Option<&pb::Order>) -> String {
 }
 
 /// What an override does: its order, or `failover to pool/us`.
-pub fn stored_override(stored: &pb::Override) -> String {
+pub fn describe_stored_override(stored: &pb::Override) -> String {
     match &stored.target {
         Some(pool) => format!("failover to pool/{pool}"),
         None => order(stored.order.as_ref()),

@@ -161,17 +161,17 @@ pub fn age_in_words(seen: &pb::GetClusterResponse) -> String {
 }
 
 /// Describes the state of a window, such as `active until 04:52 UTC`.
-pub fn window_state(window: &Window, now: Timestamp) -> String {
+pub fn describe_window_state(window: &Window, now: Timestamp) -> String {
     let current = window.intervals(now, Timestamp(now.0.saturating_add(1)));
     match (current.first(), window.next_after(now)) {
-        (Some(current), _) => period_state(None, current.until, now),
-        (None, Some(next)) => period_state(Some(next.from), next.until, now),
+        (Some(current), _) => describe_period_state(None, current.until, now),
+        (None, Some(next)) => describe_period_state(Some(next.from), next.until, now),
         (None, None) => "ended".to_owned(),
     }
 }
 
 /// Describes a period that has not ended, such as that of a silence.
-pub fn period_state(from: Option<Timestamp>, until: Timestamp, now: Timestamp) -> String {
+pub fn describe_period_state(from: Option<Timestamp>, until: Timestamp, now: Timestamp) -> String {
     let until = humanize::format_to_minute(until, now);
     match from.filter(|from| *from > now) {
         Some(from) => {

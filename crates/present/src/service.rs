@@ -27,8 +27,10 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         // Whatever else is up: clients are sent to nothing that lives, as an override may want it.
         _ if line.served > 0 && counted.served_down + line.served_standbys >= line.served => "down",
         _ if line.failing_family() == pb::AddressFamily::Ipv4 => "down",
-        _ if summary::undelivered(line).any(|it| it.empty) => "down",
-        _ if summary::undelivered(line).any(|it| it.served > 0 && it.served_down == it.served) => {
+        _ if summary::pending_deliveries(line).any(|it| it.empty) => "down",
+        _ if summary::pending_deliveries(line)
+            .any(|it| it.served > 0 && it.served_down == it.served) =>
+        {
             "down"
         }
         // A brake, such as observe mode, keeps the answer of an outage after something is up again.
@@ -36,7 +38,7 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
         _ if line.several_primaries || !strain(line).is_empty() => "degraded",
         _ if counted.down > 0 || line.stale || line.partial => "degraded",
-        _ if summary::undelivered(line).any(|it| it.behind) => "degraded",
+        _ if summary::pending_deliveries(line).any(|it| it.behind) => "degraded",
         _ if !line.unresolved.is_empty() => "degraded",
         _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
         _ if line.writer.as_ref().is_some_and(|it| !it.failing_guards.is_empty()) => "degraded",
@@ -57,7 +59,7 @@ fn acknowledgements(line: &pb::ServiceLine, now: u64) -> Vec<String> {
 }
 
 /// Says in a few words what a blocked traffic change is waiting for.
-pub fn blocked_note(line: &pb::ServiceLine, now_ms: u64) -> Option<String> {
+pub fn blocked_change_note(line: &pb::ServiceLine, now_ms: u64) -> Option<String> {
     use pb::BlockReason as Reason;
     let left = humanize::time_left(line.blocked_until_ms, now_ms);
     let when = left.map_or_else(|| "pending".to_owned(), |left| format!("in {left}"));
@@ -87,7 +89,7 @@ pub fn blocked_note(line: &pb::ServiceLine, now_ms: u64) -> Option<String> {
 /// Everything that is unusual about a service, in one line; `-` if nothing is.
 pub fn notes(line: &pb::ServiceLine, now: u64) -> String {
     let mut notes = acknowledgements(line, now);
-    notes.extend(blocked_note(line, now));
+    notes.extend(blocked_change_note(line, now));
     notes.extend(
         line.failing_family.map(|it| format!("{} clients are not served", humanize::family(it))),
     );

@@ -11,7 +11,7 @@ const MAX_NAMES: usize = 2;
 
 /// Returns short notes for a list: what steers the service, and why it would not fail over.
 pub fn notes(line: &pb::ServiceLine, now_ms: u64) -> Vec<String> {
-    let Some(summary) = &line.summary else { return notes_of_older_agent(line) };
+    let Some(summary) = &line.summary else { return legacy_agent_notes(line) };
     let mut overrides: Vec<String> = Vec::new();
     for note in summary.overrides.iter().filter_map(|it| override_note(it, now_ms)) {
         if !overrides.contains(&note) {
@@ -19,16 +19,16 @@ pub fn notes(line: &pb::ServiceLine, now_ms: u64) -> Vec<String> {
         }
     }
     let away_from = summary.away_from.as_ref().filter(|_| overrides.is_empty());
-    let mut notes: Vec<String> = undelivered(line).map(delivery_note).collect();
+    let mut notes: Vec<String> = pending_deliveries(line).map(delivery_note).collect();
     notes.extend(away_from.map(|pool| format!("failed over from {pool}")));
     notes.extend((!overrides.is_empty()).then(|| humanize::first(&overrides, MAX_OVERRIDES)));
     let mut obstacles = summary.failover.iter().flat_map(pb::FailoverReadiness::obstacles);
-    notes.extend(obstacles.find_map(obstacle_note));
+    notes.extend(obstacles.find_map(failover_blocker_note));
     notes
 }
 
 /// Returns the DNS providers that lack the current answer of a service.
-pub fn undelivered(line: &pb::ServiceLine) -> impl Iterator<Item = &pb::DeliverySummary> {
+pub fn pending_deliveries(line: &pb::ServiceLine) -> impl Iterator<Item = &pb::DeliverySummary> {
     line.summary.iter().flat_map(|summary| &summary.deliveries).filter(|it| !it.delivered)
 }
 
@@ -81,7 +81,7 @@ fn override_note(summary: &pb::OverrideSummary, now_ms: u64) -> Option<String> {
     })
 }
 
-fn obstacle_note(obstacle: pb::FailoverObstacle) -> Option<String> {
+fn failover_blocker_note(obstacle: pb::FailoverObstacle) -> Option<String> {
     use pb::FailoverObstacle::{NoHealthyStandby, NoQuorum, NoStandby, WarmUp};
     let words = || humanize::failover_obstacle(obstacle.into()).replace('_', " ");
     match obstacle {
@@ -93,7 +93,7 @@ fn obstacle_note(obstacle: pb::FailoverObstacle) -> Option<String> {
 }
 
 /// An agent of an earlier release reports which overrides exist, but not their state.
-fn notes_of_older_agent(line: &pb::ServiceLine) -> Vec<String> {
+fn legacy_agent_notes(line: &pb::ServiceLine) -> Vec<String> {
     let mut notes = Vec::new();
     if line.overrides > 0 {
         notes.push(humanize::count(line.overrides as usize, "override"));
@@ -109,7 +109,7 @@ fn notes_of_older_agent(line: &pb::ServiceLine) -> Vec<String> {
 }
 
 /// Returns a full summary as sentences: the last move, providers, overrides and failover readiness.
-pub fn sentences(summary: &pb::ServiceSummary, now: u64) -> Vec<String> {
+pub fn summary_sentences(summary: &pb::ServiceSummary, now: u64) -> Vec<String> {
     let last_move = summary.last_move.iter().map(|last| {
         format!("traffic moved {} ago, because {}", humanize::since(now, last.at_ms), last.text)
     });
@@ -147,7 +147,7 @@ pub fn is_drained(line: &pb::ServiceLine, pool: &str, endpoint: &str) -> bool {
 }
 
 /// Describes an evacuation in force, with the command that ends it.
-pub fn evacuation(evacuation: &pb::EvacuationSummary) -> String {
+pub fn describe_evacuation(evacuation: &pb::EvacuationSummary) -> String {
     let pb::EvacuationSummary { region, to, actor, reason, .. } = evacuation;
     if evacuation.returning {
         return format!(

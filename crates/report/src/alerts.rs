@@ -107,7 +107,7 @@ impl AlertReview {
             _ => return,
         };
         for key in candidates {
-            if incidents.is_open_for(&key) {
+            if incidents.has_open_incident_for_alert(&key) {
                 *self.in_incident.entry(rule_name(&key).to_owned()).or_default() += 1;
             } else {
                 self.unmatched.insert(key);

@@ -97,7 +97,7 @@ impl Incidents {
     }
 
     /// Whether an open incident was opened by this alert or for its service.
-    pub(crate) fn is_open_for(&self, key: &AlertKey) -> bool {
+    pub(crate) fn has_open_incident_for_alert(&self, key: &AlertKey) -> bool {
         let service = key.service();
         let mut open = self.0.values().filter(|incident| incident.closed_at.is_none());
         open.any(|incident| {

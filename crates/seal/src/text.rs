@@ -43,7 +43,7 @@ impl SealingKeys {
 
     /// Like [`SealingKeys::seal_text_alike`], with a different text for each revision. Sealing the
     /// secret again therefore shows at which revision a text was made.
-    pub fn seal_text_at(
+    pub fn seal_text_for_revision(
         &self,
         secret: &[u8],
         context: &str,

@@ -9,7 +9,7 @@ use holdfast_types::{GroupId, ServiceId, SharedMap};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::dual_stack::Fallbacks;
+use crate::dual_stack::FallbackAddresses;
 use crate::resources;
 use crate::version::Version;
 
@@ -36,9 +36,9 @@ impl Entry {
         let endpoints = if is_withheld {
             Some(resources::no_endpoints(id))
         } else {
-            resources::endpoints(id, serving, Fallbacks::default())
+            resources::endpoints(id, serving, FallbackAddresses::default())
         };
-        let fallbacks = Fallbacks::new(serving).filter(|_| !is_withheld);
+        let fallbacks = FallbackAddresses::new(serving).filter(|_| !is_withheld);
         let dual_stack = fallbacks.and_then(|all| resources::endpoints(id, serving, all));
         let cluster = resources::cluster(id);
         Self {

@@ -10,7 +10,7 @@ use holdfast_failover::serving::{Serving, ServingEndpoint, ServingPool};
 
 /// The served addresses of a service by family. The default offers no fallback.
 #[derive(Default)]
-pub(crate) struct Fallbacks<'a> {
+pub(crate) struct FallbackAddresses<'a> {
     ipv4: Family<'a>,
     ipv6: Family<'a>,
 }
@@ -22,7 +22,7 @@ struct Family<'a> {
     turn: usize,
 }
 
-impl<'a> Fallbacks<'a> {
+impl<'a> FallbackAddresses<'a> {
     /// Returns `None` unless both families are served.
     pub(crate) fn new(serving: &'a Serving) -> Option<Self> {
         let mut all = Self::default();

@@ -39,7 +39,7 @@ impl Redirects {
     }
 
     /// Notes an attempt to connect, and returns `true` if it is to be refused.
-    pub(crate) fn refuses(&self, peer: IpAddr) -> bool {
+    pub(crate) fn should_refuse_attempt(&self, peer: IpAddr) -> bool {
         let mut all = self.0.lock();
         let recent = all.get_mut(&peer).filter(|it| it.at.elapsed() < REDIRECT_RETENTION);
         let Some(redirect) = recent else { return false };
@@ -60,7 +60,7 @@ mod tests {
     const PEER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
     fn pick_first(agents: &[Redirects]) -> Option<usize> {
-        agents.iter().position(|agent| !agent.refuses(PEER))
+        agents.iter().position(|agent| !agent.should_refuse_attempt(PEER))
     }
 
     #[tokio::test(start_paused = true)]
@@ -72,7 +72,7 @@ mod tests {
             agent.record(PEER);
         }
         assert_eq!(pick_first(&agents), None);
-        assert!(!agents[0].refuses([192, 0, 2, 2].into()));
+        assert!(!agents[0].should_refuse_attempt([192, 0, 2, 2].into()));
         advance(REFUSAL_PERIOD).await;
         agents[0].record(PEER);
         assert_eq!(pick_first(&agents), Some(0));

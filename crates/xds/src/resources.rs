@@ -12,7 +12,7 @@ use holdfast_failover::serving::Serving;
 use holdfast_types::ServiceId;
 use prost::Message;
 
-use crate::dual_stack::Fallbacks;
+use crate::dual_stack::FallbackAddresses;
 use crate::messages as pb;
 
 /// `ApiVersion.V3`.
@@ -122,7 +122,7 @@ pub(crate) fn no_endpoints(id: &ServiceId) -> Bytes {
 pub(crate) fn endpoints(
     id: &ServiceId,
     serving: &Serving,
-    mut fallbacks: Fallbacks<'_>,
+    mut fallbacks: FallbackAddresses<'_>,
 ) -> Option<Bytes> {
     // Clients reject weights whose sum exceeds 32 bits.
     let total: u64 = serving.served().map(|(_, endpoint)| u64::from(endpoint.weight)).sum();

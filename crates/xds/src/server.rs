@@ -77,7 +77,7 @@ impl Server {
         authenticate: impl Fn() -> Result<Box<dyn Client>, Status> + Send + Sync + 'static,
     ) {
         // gRPC tries its next address only if the connection closes before HTTP/2 has started.
-        if self.peer.is_some_and(|peer| self.shared.redirects.refuses(peer)) {
+        if self.peer.is_some_and(|peer| self.shared.redirects.should_refuse_attempt(peer)) {
             return;
         }
         let closing = Arc::new(Notify::new());

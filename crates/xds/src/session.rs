@@ -113,7 +113,7 @@ impl Session {
         let subscription =
             subscription.or_insert_with(|| Subscription::new(kind, request, self.is_envoy));
         if has_own_clusters {
-            subscription.repeat_for_warming(request);
+            subscription.resend_assignments_if_warming(request);
         }
         subscription.handle(request, &self.catalog, &self.shared.subscriptions)
     }

@@ -6,7 +6,7 @@
 //! - Endpoints are held back while the client's version is ahead in the service's group.
 //! - A resource is removed only if the agent is [certain](Subscription::is_certain).
 //! - Only changes are sent, so a rejected response is not repeated. The exception is an Envoy that
-//!   [asks again](Subscription::repeat_for_warming).
+//!   [asks again](Subscription::resend_assignments_if_warming).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -143,7 +143,7 @@ impl Subscription {
     /// Makes all assignments due if a request from Envoy is no reply to the last response.
     ///
     /// Envoy repeats its request when a cluster was edited, and does not say which one.
-    pub(crate) fn repeat_for_warming(&mut self, request: &DiscoveryRequest) {
+    pub(crate) fn resend_assignments_if_warming(&mut self, request: &DiscoveryRequest) {
         let is_reply =
             self.awaited.is_some() && request.response_nonce.parse() == Ok(self.responses);
         if self.is_envoy && self.kind == Kind::Endpoints && !is_reply {

@@ -401,7 +401,7 @@ impl AgentConfig {
             key: format!("--set {key}"),
             problem: format!("the file has no ${{{key}}}; check the spelling, or omit it"),
         })?;
-        let from_init = holdfast_host::bootstrap::is_from_init(&text, path);
+        let from_init = holdfast_host::bootstrap::was_created_by_init(&text, path);
         Ok(Self { from_init, shared: SharedConfig::of(&text), ..Self::parse(&text, path)? })
     }
 

@@ -104,7 +104,7 @@ impl ConsoleListener {
     }
 
     fn console(&self, clients: Vec<Client>) -> SharedConsole {
-        let issuers = self.sessions.single_sign_on.issuers.for_people().cloned().zip(clients);
+        let issuers = self.sessions.single_sign_on.issuers.user_issuers().cloned().zip(clients);
         let config = SharedConsoleConfig {
             url: self.config.url.clone(),
             issuers: issuers.map(|(issuer, client)| ConsoleIssuer { issuer, client }).collect(),

@@ -29,7 +29,7 @@ pub(crate) fn seal_for(
         return Err(unable(why.to_owned(), "holdfast cluster finalize-upgrade".to_owned()));
     }
     let revision = service_revisions(view, service).last().map_or(0, |latest| latest.revision);
-    let sealed = sealer.keys().seal_text_at(secret, &check_context(service), revision);
+    let sealed = sealer.keys().seal_text_for_revision(secret, &check_context(service), revision);
     sealed.map_err(|error| unable("the secret cannot be sealed".to_owned(), error.to_string()))
 }
 

@@ -157,7 +157,8 @@ impl<'a> SecretUsageHistory<'a> {
     /// Returns `true` if `SealSecret` made the text, and no declaration since then has used it.
     fn is_unused(&self, text: &[u8], secret: &[u8]) -> bool {
         let was_sealed_at = |revision: &u64| {
-            let sealed = self.sealer.keys().seal_text_at(secret, &self.context, *revision);
+            let sealed =
+                self.sealer.keys().seal_text_for_revision(secret, &self.context, *revision);
             sealed.is_ok_and(|sealed| sealed.as_bytes() == text)
         };
         !self.texts.contains(text) && self.known_since.iter().any(was_sealed_at)

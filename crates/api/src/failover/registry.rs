@@ -164,7 +164,7 @@ impl Registry {
         call: &Call<pb::ApplyServiceRequest>,
         service: &Service,
     ) -> Result<(), Refusal> {
-        if service.checks.iter().all(|check| check_patterns::patterns(check).is_empty()) {
+        if service.checks.iter().all(|check| check_patterns::regex_patterns(check).is_empty()) {
             return self.passable(service);
         }
         let turn = self.0.compilations.take(&call.caller.client).await;
@@ -195,7 +195,7 @@ impl Registry {
         let is_stored =
             |check: &Check| stored.is_some_and(|it| check_secrets::is_stored(it, check, sealer));
         if !service.checks.iter().all(is_stored) {
-            check_patterns::limit_service(&service.checks).map_err(Rejection::InvalidSpec)?;
+            check_patterns::check_service_cost(&service.checks).map_err(Rejection::InvalidSpec)?;
         }
         let judged = service.checks.iter().try_for_each(|check| {
             if is_stored(check) {

@@ -33,7 +33,7 @@ pub(crate) fn admit_zone(context: &Context, zone: Zone) -> Result<Zone, Refusal>
     let view = context.latest();
     let stored = view.zones.get(&zone.name);
     if view.settings.strict_admission && stored.is_none_or(|stored| *stored.0 != zone) {
-        reject_warnings(&lints::of_zone(&zone))?;
+        reject_warnings(&lints::zone_warnings(&zone))?;
     }
     Ok(zone)
 }
@@ -46,7 +46,7 @@ pub(crate) fn admit_resource(context: &Context, resource: Resource) -> Result<Re
         && resource.spec.kind() != ResourceKind::Silence
         && stored.is_none_or(|stored| stored.spec != resource.spec)
     {
-        reject_warnings(&lints::of_resource(&resource))?;
+        reject_warnings(&lints::matcher_value_warnings(&resource))?;
     }
     Ok(resource)
 }

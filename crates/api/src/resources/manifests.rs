@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use holdfast_apply::{LocalRegistry, Options, Phase, error_of};
+use holdfast_apply::{LocalRegistry, Options, Phase, encode_failure};
 use holdfast_client::Client;
 use holdfast_client::failure::Failure;
 use holdfast_manifest::Manifest;
@@ -218,7 +218,7 @@ async fn run(batch: &Batch, upload: Option<Upload>) -> pb::ApplyManifestsRespons
         Err(errors) => return failed(errors),
     };
     let response = apply_parsed_manifests(batch, &parsed.documents).await;
-    let mut response = response.unwrap_or_else(|failure| failed(vec![error_of(&failure)]));
+    let mut response = response.unwrap_or_else(|failure| failed(vec![encode_failure(&failure)]));
     response.notices = [parsed.notices, batch.client.notices()].concat();
     response
 }

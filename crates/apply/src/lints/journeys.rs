@@ -9,7 +9,7 @@ use crate::Applied;
 use crate::cluster;
 
 /// Warns of changed journeys whose alert no route takes.
-pub(crate) async fn judge_journeys(
+pub(crate) async fn lint_journeys(
     client: &Client,
     documents: &[Manifest],
     applied: &mut [Applied],
@@ -26,7 +26,7 @@ pub(crate) async fn judge_journeys(
     }
     // Whoever may not read the routes is told nothing of them.
     let kind = Some(ResourceKind::AlertRoute);
-    let Ok(stored) = cluster::resources(client, kind).await else { return };
+    let Ok(stored) = cluster::list_resources(client, kind).await else { return };
     let stored = stored.iter().filter_map(|entry| cluster::resource(entry).ok());
     // A dry run stores none of the documents.
     let sent = documents.iter().filter_map(|document| match document {

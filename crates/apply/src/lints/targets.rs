@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use holdfast_client::Client;
-use holdfast_manifest::lints::{MAX_NAMED, is_missing, missing_target, undeclared};
+use holdfast_manifest::lints::{MAX_NAMED, is_missing, missing_target_warning, undeclared};
 use holdfast_types::DnsName;
 use holdfast_types::spec::Zone;
 
@@ -29,7 +29,7 @@ pub async fn without_target(
             break;
         };
         if is_missing(&answer) {
-            told.push(missing_target(zone, record, target));
+            told.push(missing_target_warning(zone, record, target));
         }
         if told.len() == MAX_NAMED {
             break;

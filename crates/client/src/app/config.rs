@@ -134,7 +134,7 @@ impl TokenSource for ApiToken {
         Box::pin(async { Ok(false) })
     }
 
-    fn has_waited(&self) -> &AtomicBool {
+    fn key_wait_failed_flag(&self) -> &AtomicBool {
         &self.has_waited
     }
 }

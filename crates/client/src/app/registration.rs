@@ -9,7 +9,7 @@ use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{mpsc, oneshot};
 
-use super::{Holdfast, next_request, pause_after, stopped};
+use super::{Holdfast, next_request, retry_delay, stopped};
 use crate::failure::Failure;
 use crate::{Client, rpc};
 
@@ -172,7 +172,7 @@ impl RegistrationTask {
                 Err(failure) if failure.reason() == Some("NO_HEARTBEAT_CHECK") => {
                     self.request.unhealthy = false;
                 }
-                Err(failure) => pause = pause.min(pause_after(failure)),
+                Err(failure) => pause = pause.min(retry_delay(failure)),
                 Ok(()) => {}
             }
             report(outcome, reply);
@@ -184,7 +184,8 @@ impl RegistrationTask {
         let message =
             pb::RegisterRequest { request_id: client.request_id(), ..self.request.clone() };
         let what = format!("register {} in service {}", message.address, message.service);
-        let response = rpc!(client.until_available(&what), registry.register(message)).await?;
+        let response =
+            rpc!(client.retry_until_available(&what), registry.register(message)).await?;
         self.request.endpoint.clone_from(&response.endpoint);
         self.request.pool.clone_from(&response.pool);
         self.interval = Duration::from_millis(response.keep_alive_ms.into());
@@ -209,7 +210,7 @@ impl RegistrationTask {
         let pb::RegisterRequest { service, endpoint, .. } = self.request.clone();
         let what = format!("deregister endpoint {endpoint} of service {service}");
         let message = pb::DeregisterRequest { request_id: client.request_id(), service, endpoint };
-        rpc!(client.until_available(&what), registry.deregister(message)).await.map(drop)
+        rpc!(client.retry_until_available(&what), registry.deregister(message)).await.map(drop)
     }
 }
 

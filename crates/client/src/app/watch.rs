@@ -6,7 +6,7 @@ use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{oneshot, watch};
 use tonic::{Response, Status, Streaming};
 
-use super::{Holdfast, RETRY_PAUSE, add_jitter, next_request, pause_after, stopped};
+use super::{Holdfast, RETRY_PAUSE, add_jitter, next_request, retry_delay, stopped};
 use crate::failure::Failure;
 use crate::{Client, stubs};
 
@@ -30,7 +30,7 @@ impl Holdfast {
         let (sender, mut state) = watch::channel(ServiceState::default());
         let (reply, opened) = oneshot::channel();
         self.spawn(service, async move |client| {
-            let follower = Follower { client, request, sender };
+            let follower = WatchTask { client, request, sender };
             let outcome = follower.open().await;
             // A caller that has given up has dropped the receiver, which ends the task.
             let _ = reply.send(outcome.as_ref().map(drop).map_err(Failure::clone));
@@ -66,13 +66,13 @@ impl Watch {
 }
 
 /// The background task of a watch.
-struct Follower {
+struct WatchTask {
     client: Client,
     request: pb::WatchServiceRequest,
     sender: watch::Sender<ServiceState>,
 }
 
-impl Follower {
+impl WatchTask {
     async fn follow(&self, mut stream: Streaming<ServiceState>) -> Infallible {
         loop {
             while let Ok(Some(state)) = stream.message().await {
@@ -90,7 +90,7 @@ impl Follower {
                 Ok(stream) => return stream,
                 Err(failure) => {
                     tracing::warn!("{}", failure.message());
-                    pause = pause_after(&failure);
+                    pause = retry_delay(&failure);
                 }
             }
         }
@@ -108,7 +108,7 @@ impl Follower {
             let first = first.ok_or_else(|| Status::unavailable("the agent ended the watch"))?;
             Ok(Response::from_parts(metadata, (first, stream), extensions))
         };
-        let (first, stream) = client.until_available(&what, attempt).await?.value;
+        let (first, stream) = client.retry_until_available(&what, attempt).await?.value;
         self.publish(first);
         Ok(stream)
     }

@@ -28,7 +28,7 @@ impl Client {
         Self { roster: Arc::clone(&refresher.roster), ..self }
     }
 
-    pub(crate) fn in_background(self, roster: Arc<SharedRoster>) -> Self {
+    pub(crate) fn for_background_refresh(self, roster: Arc<SharedRoster>) -> Self {
         Self { roster, is_background: true, ..self.of_all_groups() }
     }
 
@@ -74,12 +74,14 @@ impl Client {
         let mut all = self.addresses_from_preferred();
         let roster = self.roster.lock();
         if let Some((_, others)) = all.split_first_mut() {
-            others.sort_by_key(|one| (roster.demoted.contains(one), !self.is_configured(one)));
+            others.sort_by_key(|one| {
+                (roster.demoted.contains(one), !self.is_configured_address(one))
+            });
         }
         all
     }
 
-    pub(super) fn is_configured(&self, address: &str) -> bool {
+    pub(super) fn is_configured_address(&self, address: &str) -> bool {
         self.connection.members.iter().any(|one| one == address)
     }
 
@@ -89,7 +91,8 @@ impl Client {
         address: &str,
         untried: &VecDeque<String>,
     ) -> usize {
-        let is_alike = |one: &&String| self.is_configured(one) == self.is_configured(address);
+        let is_alike =
+            |one: &&String| self.is_configured_address(one) == self.is_configured_address(address);
         1 + untried.iter().filter(is_alike).count()
     }
 
@@ -110,19 +113,20 @@ impl Client {
     ///
     /// A client in a hurry holds a lease, and repeats a failed call at once. Silent discovered agents
     /// must not put that off, so it meanwhile retries the configured ones that have failed.
-    pub(super) async fn ask_all<'a>(
+    pub(super) async fn try_each_agent<'a>(
         &self,
         what: &str,
         attempt: &dyn Fn(Channel) -> Attempt<'a>,
         was_open: bool,
     ) -> Result<Answer<()>, Failure> {
         let order = self.order();
-        if self.patience == Duration::MAX || order.iter().all(|one| self.is_configured(one)) {
+        if self.patience == Duration::MAX || order.iter().all(|one| self.is_configured_address(one))
+        {
             return self.ask_in_turn(order, what, attempt, was_open, &drop).await;
         }
         let failed = RefCell::new(Vec::new());
         let requeue = |address: String| {
-            if self.is_configured(&address) {
+            if self.is_configured_address(&address) {
                 failed.borrow_mut().push(address);
             }
         };
@@ -156,8 +160,9 @@ impl Client {
     }
 
     /// Errors: a remembered address may belong to another cluster by now.
-    pub(super) async fn check_cluster(&self, member: &Member) -> Result<(), Status> {
-        if self.is_configured(&member.address) || member.is_verified.load(Ordering::Relaxed) {
+    pub(super) async fn verify_cluster_identity(&self, member: &Member) -> Result<(), Status> {
+        if self.is_configured_address(&member.address) || member.is_verified.load(Ordering::Relaxed)
+        {
             return Ok(());
         }
         let (reason, message) = match self.describe(member.channel(&self.connection.security)).await

@@ -63,19 +63,19 @@ impl Client {
     ) -> Result<Answer<()>, Failure> {
         let bearer = match &self.connection.security {
             Security::Bearer(bearer) if !self.is_background => bearer,
-            _ => return self.ask_all(what, attempt, was_open).await,
+            _ => return self.try_each_agent(what, attempt, was_open).await,
         };
         let mut was_refused = false;
         let mut pauses = 0;
         loop {
             self.refresh_login().await?;
-            let answer = self.ask_all(what, attempt, was_open).await;
-            bearer.has_waited().fetch_and(answer.is_err(), Relaxed);
+            let answer = self.try_each_agent(what, attempt, was_open).await;
+            bearer.key_wait_failed_flag().fetch_and(answer.is_err(), Relaxed);
             let certain = answer.as_ref().err().filter(|failure| !failure.is_open());
             match certain.and_then(Failure::reason) {
                 Some(KEYS_MISSING) if self.remaining() > KEYS_PAUSE => {
-                    if pauses == MAX_PAUSES || bearer.has_waited().load(Relaxed) {
-                        bearer.has_waited().store(true, Relaxed);
+                    if pauses == MAX_PAUSES || bearer.key_wait_failed_flag().load(Relaxed) {
+                        bearer.key_wait_failed_flag().store(true, Relaxed);
                         return answer;
                     }
                     pauses += 1;

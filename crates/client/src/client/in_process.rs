@@ -28,7 +28,7 @@ impl Client {
             Connection { members: Vec::new(), security: Security::Plaintext, group: None };
         let mut client = Self::new(connection, request_id, timeout)?;
         client.connection.members.push(ADDRESS.to_owned());
-        let pool = BTreeMap::from([(ADDRESS.to_owned(), Member::over(ADDRESS, channel))]);
+        let pool = BTreeMap::from([(ADDRESS.to_owned(), Member::from_channel(ADDRESS, channel))]);
         client.pool = Arc::new(Mutex::new(pool));
         client.aim.metadata = metadata;
         client.aim.notices = Some(Arc::default());
@@ -41,7 +41,7 @@ impl Client {
     }
 
     /// Returns a client of only the agent that responded last, over the same connection.
-    pub fn pinned(&self) -> Self {
+    pub fn pinned_to_last_agent(&self) -> Self {
         let mut client = self.clone_without_response_history();
         client.connection.members = vec![self.last_asked()];
         client.roster = Arc::default();
@@ -65,7 +65,7 @@ impl Client {
         self.aim.notices.is_some()
     }
 
-    pub(super) fn notify(&self, text: &str) {
+    pub(super) fn emit_notice(&self, text: &str) {
         match &self.aim.notices {
             Some(notices) => notices.lock().push(text.to_owned()),
             None => crate::note(text),

@@ -54,7 +54,7 @@ impl Member {
     }
 
     /// Uses an existing channel.
-    pub(super) fn over(address: &str, channel: Channel) -> Self {
+    pub(super) fn from_channel(address: &str, channel: Channel) -> Self {
         let endpoint = Endpoint::from_static("http://holdfast.invalid");
         let line = Arc::new(Mutex::new(Line { endpoint, channel: Some(channel), shown: None }));
         Self { address: address.to_owned(), line, is_verified: Arc::default() }

@@ -198,20 +198,20 @@ impl Client {
         {
             let group =
                 text(GROUP_METADATA).map(|it| format!(" in group {it}")).unwrap_or_default();
-            self.notify(&format!(
+            self.emit_notice(&format!(
                 "warning: monitoring stopped{group} at log index {index}, so alerts, SLOs and \
                  incidents are frozen (holdfast doctor)"
             ));
         }
         if let Some(id) = text(EMERGENCY_METADATA) {
             let group = text(GROUP_METADATA).map(|it| format!(" --in {it}")).unwrap_or_default();
-            self.notify(&format!(
+            self.emit_notice(&format!(
                 "emergency change recorded as request {id}; another person must run `holdfast \
                  approval review {id}{group}`"
             ));
         }
         if let Some(warning) = self.aim.told.left_out() {
-            self.notify(&warning);
+            self.emit_notice(&warning);
         }
     }
 

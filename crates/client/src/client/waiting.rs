@@ -68,7 +68,7 @@ impl Client {
         }
         if !self.is_in_process() && SLOW_CHANGES.is_due(Instant::now()) {
             let (what, left) = (what.as_ref(), humanize::duration(millis(self.remaining())));
-            self.notify(&format!("no member could {what} yet; retrying for {left}"));
+            self.emit_notice(&format!("no member could {what} yet; retrying for {left}"));
         }
         settling.await
     }
@@ -82,7 +82,7 @@ impl Client {
     }
 
     /// Repeats an application's request while the cluster is unavailable, until its deadline.
-    pub(crate) async fn until_available<T>(
+    pub(crate) async fn retry_until_available<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
@@ -133,11 +133,11 @@ impl Client {
         &self,
         change: impl AsyncFn() -> Result<T, Failure>,
     ) -> Result<T, Failure> {
-        let patience = if self.is_limited { Duration::ZERO } else { CATCHING_UP };
+        let patience = if self.has_explicit_timeout { Duration::ZERO } else { CATCHING_UP };
         // With `--timeout`, a repetition gets what is left, and needs some of it.
         let patience = patience.max(self.timeout / 2);
         repeat(patience, async || {
-            if !self.is_limited {
+            if !self.has_explicit_timeout {
                 self.begin_again();
             }
             change().await
@@ -149,7 +149,7 @@ impl Client {
 /// Pauses a throttled change. Its note replaces the one that would blame the members.
 async fn wait_for_quota(client: &Client, refusal: &Failure) {
     if SLOW_CHANGES.is_due(Instant::now()) {
-        client.notify(&format!("{}; retrying until --timeout", refusal.message()));
+        client.emit_notice(&format!("{}; retrying until --timeout", refusal.message()));
     }
     tokio::time::sleep(ROUND_PAUSE).await;
 }

@@ -51,7 +51,7 @@ impl StoredDiscovery {
 
     /// Whether a report may replace what is known.
     fn is_current(&self, report: &Report) -> bool {
-        self.is_from_member(report) && report.quorum && position(report) >= self.position
+        self.is_from_member(report) && report.quorum && log_position(report) >= self.position
     }
 
     /// The addresses whose status a list of members leaves open: new ones, and unlisted ones.
@@ -65,7 +65,7 @@ impl StoredDiscovery {
     ///
     /// Returns `false` if a member that it omits still has a quorum: the report is then from a second
     /// cluster of the same name.
-    fn adopt(
+    fn adopt_report(
         &mut self,
         configured: &[String],
         report: &Report,
@@ -96,13 +96,13 @@ impl StoredDiscovery {
         self.roster.demoted = demoted;
         if self.listed != listed || self.position.0 != report.generation {
             self.listed = listed;
-            self.position = position(report);
+            self.position = log_position(report);
         }
         true
     }
 }
 
-fn position(report: &Report) -> (u64, u64) {
+fn log_position(report: &Report) -> (u64, u64) {
     (report.generation, report.applied_index)
 }
 
@@ -113,7 +113,7 @@ fn addresses(report: &Report) -> Vec<String> {
     members.iter().take(MAX_MEMBERS).map(|member| member.api_address.clone()).collect()
 }
 
-fn fingerprints(connection: &Connection) -> Vec<String> {
+fn ca_fingerprints(connection: &Connection) -> Vec<String> {
     connection.security.authorities().iter().map(|one| one.fingerprint.to_string()).collect()
 }
 
@@ -137,7 +137,7 @@ impl Discovery {
         let name = document_name(MEMBERS, &format!("{cluster} {}", connection.members.join(",")));
         let stored = settings.store.read(&name).and_then(|text| serde_json::from_str(&text).ok());
         let mut known: StoredDiscovery = stored.unwrap_or_default();
-        if !fingerprints(connection).iter().any(|one| known.authorities.contains(one)) {
+        if !ca_fingerprints(connection).iter().any(|one| known.authorities.contains(one)) {
             // With another CA, the cluster may have been created again, with a new log.
             known.position = (0, 0);
         }
@@ -179,7 +179,7 @@ impl Discovery {
         {
             return Ok(());
         }
-        round.found_change();
+        round.signal_change();
         let limit = if round.is_first {
             client.within(FIRST_PROBE_TIMEOUT)
         } else {
@@ -189,12 +189,12 @@ impl Discovery {
             join_all(addresses_to_verify.into_iter().map(|address| probe(&client, address, limit)))
                 .await;
         let before = self.known.clone();
-        if !self.known.adopt(configured, &report, &probes.into_iter().flatten().collect()) {
+        if !self.known.adopt_report(configured, &report, &probes.into_iter().flatten().collect()) {
             client.pass_over();
             return Ok(());
         }
         self.roster.lock().clone_from(&self.known.roster);
-        self.known.authorities = fingerprints(client.connection());
+        self.known.authorities = ca_fingerprints(client.connection());
         if round.is_first || self.known != before || self.store.read(&self.name).is_none() {
             self.known.probed_at_ms = now.0;
             let text = serde_json::to_string(&self.known).expect("it has only strings and numbers");
@@ -238,7 +238,7 @@ mod tests {
         let mut asked = known.addresses_to_verify(&configured, &addresses(report));
         asked.retain(|one| words(reachable).contains(one));
         let probes = asked.into_iter().map(|one| (one, report.clone())).collect();
-        assert!(known.is_current(report) && known.adopt(&configured, report, &probes));
+        assert!(known.is_current(report) && known.adopt_report(&configured, report, &probes));
         known.roster.addresses(&configured).join(" ")
     }
 
@@ -274,7 +274,10 @@ mod tests {
             assert!(!known.is_current(&other), "{other:?}");
         }
         let probes = BTreeMap::from([("b".to_owned(), ours)]);
-        assert!(!known.adopt(&words("a"), &report(99, "a x"), &probes), "b still has a quorum");
+        assert!(
+            !known.adopt_report(&words("a"), &report(99, "a x"), &probes),
+            "b still has a quorum"
+        );
         assert_eq!(known.roster.discovered, ["b", "c"]);
         let restored = Report { generation: 1, ..report(3, "a x") };
         assert_eq!(learn(known, "a", &restored, "a x"), "a x");

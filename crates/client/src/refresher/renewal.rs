@@ -89,7 +89,7 @@ impl Renewal {
         // A rejected CA must not keep the certificate from being renewed.
         let offer = self.update_authorities(round).await;
         self.renew_if_due(round, offer.as_ref().ok().and_then(|it| it.signer.as_ref())).await?;
-        check_endorsed(&self.files.material(), &offer?.authorities)
+        check_new_cas_endorsed(&self.files.material(), &offer?.authorities)
     }
 
     async fn renew_if_due(
@@ -106,7 +106,7 @@ impl Renewal {
         if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
             return Ok(());
         }
-        round.found_change();
+        round.signal_change();
         let renewed = request_certificate(&round.client.apart(), &material).await;
         let stored = renewed.and_then(|pem| self.files.replace(&material, Part::Certificate, &pem));
         if stored.is_err() {
@@ -127,9 +127,9 @@ impl Renewal {
         let Ok(response) = asked.await else { return Ok(Offer::default()) };
         let offered = CertificateFacts::all_in(response.authorities.as_bytes(), "the response");
         let offered = offered.unwrap_or_default();
-        let bundle = next_bundle(&material, &offered);
+        let bundle = next_trust_bundle(&material, &offered);
         if bundle != material.authorities() && !self.files.is_beside_ca_key() {
-            round.found_change();
+            round.signal_change();
             let new =
                 Vec::from_iter(bundle.iter().filter(|one| !material.authorities().contains(one)));
             if !new.is_empty() {
@@ -160,7 +160,10 @@ pub(super) fn request(
 }
 
 /// Returns the CAs to trust, given those of an agent. Only the cluster's own are added or removed.
-fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<CertificateFacts> {
+fn next_trust_bundle(
+    material: &TlsMaterial,
+    offered: &[CertificateFacts],
+) -> Vec<CertificateFacts> {
     let trusted = material.authorities();
     let signer = material.signer();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
@@ -180,7 +183,10 @@ fn next_bundle(material: &TlsMaterial, offered: &[CertificateFacts]) -> Vec<Cert
 }
 
 /// Errors: an agent trusts a later CA of the cluster, which this client will never add by itself.
-fn check_endorsed(material: &TlsMaterial, offered: &[CertificateFacts]) -> Result<(), Failure> {
+fn check_new_cas_endorsed(
+    material: &TlsMaterial,
+    offered: &[CertificateFacts],
+) -> Result<(), Failure> {
     let signer = material.signer();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
     let skipped = offered.iter().find(|one| {
@@ -202,7 +208,9 @@ async fn request_certificate(client: &Client, material: &TlsMaterial) -> Result<
     let asked = client.call_idempotent("renew it", async |channel| {
         let request = request(client, material, false);
         match credentials(channel).renew_certificate(request).await {
-            Ok(response) if is_successor(material, &response.get_ref().certificate) => Ok(response),
+            Ok(response) if is_valid_renewal(material, &response.get_ref().certificate) => {
+                Ok(response)
+            }
             Ok(_) => Err(Status::unavailable(
                 "the new certificate does not expire later than the current one",
             )),
@@ -214,7 +222,7 @@ async fn request_certificate(client: &Client, material: &TlsMaterial) -> Result<
 }
 
 /// Whether a certificate is for the same holder and key, and lasts longer or is from a newer CA.
-fn is_successor(material: &TlsMaterial, pem: &str) -> bool {
+fn is_valid_renewal(material: &TlsMaterial, pem: &str) -> bool {
     let chain = CertificateFacts::all_in(pem.as_bytes(), "the response").unwrap_or_default();
     let Some(new) = chain.first() else { return false };
     let old = material.certificate();
@@ -263,9 +271,9 @@ mod tests {
             ("an empty response", material(new, &[old, new]), vec![], vec![old, new]),
         ] {
             let offered = facts(offered);
-            assert!(next_bundle(&own, &offered) == facts(expected), "{case}");
+            assert!(next_trust_bundle(&own, &offered) == facts(expected), "{case}");
             let warns = matches!(case, "not endorsed" | "a retired key");
-            assert_eq!(check_endorsed(&own, &offered).is_err(), warns, "{case}");
+            assert_eq!(check_new_cas_endorsed(&own, &offered).is_err(), warns, "{case}");
         }
     }
 
@@ -281,7 +289,7 @@ mod tests {
             (old, "db", 20, false),
         ] {
             let pem = signer.certify(&subject(name), &own.certificate().public_key, now(), days);
-            assert_eq!(is_successor(&own, &pem.unwrap()), expected, "{name}, {days} days");
+            assert_eq!(is_valid_renewal(&own, &pem.unwrap()), expected, "{name}, {days} days");
         }
     }
 }

@@ -84,7 +84,7 @@ pub(super) async fn clear(visit: &Visit<'_>) -> Result<Action, Problem> {
     let all = rpc!(api, overrides.list_overrides(list)).await?.overrides;
     let plan = all.iter().find(|one| one.id == id).map(|one| {
         let facts = Part::facts([
-            ("Override", Cell::new(humanize::stored_override(one))),
+            ("Override", Cell::new(humanize::describe_stored_override(one))),
             ("Set by", Cell::new(&one.actor)),
             ("Reason", Cell::new(with_ticket(&one.reason, &one.ticket))),
         ]);

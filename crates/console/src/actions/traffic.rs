@@ -84,7 +84,7 @@ fn scope(now: &Situation, form: &Query) -> Result<Scope, Problem> {
     Ok(form.get("what").parse::<Scope>().map_err(Problem::invalid)?.resolve(&now.spec)?)
 }
 
-fn goal(now: &Situation, kind: Kind, form: &Query) -> Result<pb::TrafficGoal, Problem> {
+fn requested_goal(now: &Situation, kind: Kind, form: &Query) -> Result<pb::TrafficGoal, Problem> {
     let goal = match kind {
         Kind::Failover => Goal::Failover(Failover { pool: Some(form.get("to").to_owned()) }),
         Kind::Failback => Goal::Failback(Failback {}),
@@ -105,7 +105,7 @@ async fn plan(
     let request = pb::MoveTrafficRequest {
         request_id: request_id(form, "move"),
         service: id.to_string(),
-        goal: Some(goal(&data.now, kind, form)?),
+        goal: Some(requested_goal(&data.now, kind, form)?),
         lasting_ms: lasting.map(millis),
         reason: form.get("reason").to_owned(),
         ticket: form.get("ticket").to_owned(),

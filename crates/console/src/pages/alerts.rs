@@ -81,7 +81,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let resolved = Panel::new("Recently resolved").command(&CommandLine::of("alert list --all"));
     let resolved = resolved.and(shown(visit, &ended[..ended.len().min(PAGE_ROWS)]));
     let screen = Screen {
-        lead: count_label(&groups).unwrap_or_default(),
+        lead: alert_count_label(&groups).unwrap_or_default(),
         actions: vec![
             Link::change("Silence alerts", "silence", &[]),
             Link::new("Receivers", "receivers"),
@@ -96,11 +96,11 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
 }
 
 /// Counts alerts as lists show them: one row for each cause, with the related ones folded away.
-fn count_label(groups: &[Vec<Located<'_>>]) -> Option<String> {
-    (!groups.is_empty()).then(|| format!("{} {}", groups.len(), count_suffix(groups)))
+fn alert_count_label(groups: &[Vec<Located<'_>>]) -> Option<String> {
+    (!groups.is_empty()).then(|| format!("{} {}", groups.len(), alert_count_suffix(groups)))
 }
 
-fn count_suffix(groups: &[Vec<Located<'_>>]) -> String {
+fn alert_count_suffix(groups: &[Vec<Located<'_>>]) -> String {
     match groups.iter().map(|group| group.len() - 1).sum::<usize>() {
         0 => "firing".to_owned(),
         related => format!("firing, plus {related} related"),
@@ -116,7 +116,7 @@ pub(super) fn alerts_tile(all: &AlertLists, is_current: bool) -> Tile {
         label: "Alerts",
         href: "alerts",
         value: groups.len().to_string(),
-        detail: count_suffix(&groups),
+        detail: alert_count_suffix(&groups),
         shade: shades.fold(baseline, Shade::min),
     }
 }
@@ -329,7 +329,7 @@ mod tests {
             "Outside/a",
         ];
         assert_eq!(groups.iter().map(keys).collect::<Vec<_>>(), expected);
-        assert_eq!(count_label(&groups).as_deref(), Some("3 firing, plus 3 related"));
+        assert_eq!(alert_count_label(&groups).as_deref(), Some("3 firing, plus 3 related"));
 
         let response = pb::ListAlertsResponse { alerts: alerts.to_vec(), ..<_>::default() };
         let tile = alerts_tile(&Gathered::of("", Ok(response)), true);

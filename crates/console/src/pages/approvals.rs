@@ -149,18 +149,18 @@ fn changed_fields(entry: &pb::ApprovalEntry) -> Option<Part> {
     for Change { field, before, after } in &changes {
         grid.push([
             Cell::new(field),
-            Cell::maybe(before.as_ref().map(plain_text)),
-            Cell::maybe(after.as_ref().map(plain_text)),
+            Cell::maybe(before.as_ref().map(format_manifest_value)),
+            Cell::maybe(after.as_ref().map(format_manifest_value)),
         ]);
     }
     (!changes.is_empty()).then_some(Part::Table(grid))
 }
 
 /// Writes a manifest value without JSON syntax. Text is quoted only if it could be misread.
-fn plain_text(value: &Value) -> String {
+fn format_manifest_value(value: &Value) -> String {
     let nested = |value: &Value| match value {
-        Value::Array(_) | Value::Object(_) => format!("({})", plain_text(value)),
-        _ => plain_text(value),
+        Value::Array(_) | Value::Object(_) => format!("({})", format_manifest_value(value)),
+        _ => format_manifest_value(value),
     };
     let items: Vec<String> = match value {
         Value::Null => Vec::new(),
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn a_proposed_value_is_shown_without_json() {
         let pools = serde_json::json!([{ "endpoints": [], "name": "eu", "priority": 10 }]);
-        assert_eq!(plain_text(&pools), "(endpoints: (none), name: eu, priority: 10)");
+        assert_eq!(format_manifest_value(&pools), "(endpoints: (none), name: eu, priority: 10)");
     }
 
     #[test]

@@ -173,7 +173,7 @@ async fn newest_records_panel(visit: &Visit<'_>, title: &str, all: &Gathered<Rec
     records.truncate(LATEST);
     let lines = moved_services(visit, &records).await;
     let entries = records.iter().map(|record| entry_with_cause(record, &lines, visit.now_ms));
-    with_entries(Panel::new(title).problems(&all.problems), entries.collect())
+    panel_with_entries(Panel::new(title).problems(&all.problems), entries.collect())
 }
 
 /// Returns the change of a record, if it was requested. The record does not say by what.
@@ -224,10 +224,10 @@ pub(super) fn latest<'a>(
 ) -> Panel {
     let entries: Vec<Entry> =
         records.into_iter().take(LATEST).map(|it| entry(it, visit.now_ms)).collect();
-    with_entries(panel, entries)
+    panel_with_entries(panel, entries)
 }
 
-pub(super) fn with_entries(panel: Panel, entries: Vec<Entry>) -> Panel {
+pub(super) fn panel_with_entries(panel: Panel, entries: Vec<Entry>) -> Panel {
     panel.and((!entries.is_empty()).then_some(Part::Entries(entries))).or("Nothing recent.")
 }
 

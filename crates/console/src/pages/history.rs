@@ -62,7 +62,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
         .iter()
         .take(audit::LATEST)
         .map(|record| audit::entry_with_cause(record, lines, visit.now_ms));
-    let latest = audit::with_entries(latest.action(all), entries.collect());
+    let latest = audit::panel_with_entries(latest.action(all), entries.collect());
     Ok(service::about(id, format!("History of {id}"))
         .with([timelines(visit, &data, &found), latest]))
 }

@@ -25,7 +25,7 @@ pub(super) fn panel(
     let mut grid = Grid::new(&["Override", "Service", "Expires in", "By", "Reason", "~Group"]);
     let left = |until: u64| Cell::new(time::length(until.saturating_sub(visit.now_ms)));
     for (group, one) in all.items(|all| &all.overrides) {
-        let what = humanize::stored_override(one);
+        let what = humanize::describe_stored_override(one);
         let id = one.id.to_string();
         let service = if only.is_some() { "" } else { &one.service };
         let fields = [("id", id.as_str()), ("service", &one.service), ("in", group)];

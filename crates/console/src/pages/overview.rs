@@ -129,7 +129,7 @@ fn warnings(visit: &Visit<'_>, found: &Found) -> Vec<String> {
         let lockdown = status.lockdown.as_ref().map(events::access::lockdown);
         let mut own = Vec::from_iter(lockdown.map(|text| format!("lockdown: {text}")));
         own.extend(notices::offline_overrides(&status.node, &status.offline_orders));
-        own.extend(status.evacuations.iter().map(summary::evacuation));
+        own.extend(status.evacuations.iter().map(summary::describe_evacuation));
         own.extend(notices::refused(status));
         own.extend(status.monitoring_stopped.map(notices::monitoring_stopped));
         own.extend(notices::unheard(&status.unheard_alerts, MOST_NAMED).map(|(text, _)| text));

@@ -60,7 +60,7 @@ fn headline(data: &ServiceData, state: &str) -> String {
                 counts.served_down, line.served
             )
         }
-        _ if summary::undelivered(line).any(|it| it.behind) => {
+        _ if summary::pending_deliveries(line).any(|it| it.behind) => {
             "A DNS provider is out of date".to_owned()
         }
         (_, Some((from, to)))
@@ -146,7 +146,7 @@ fn interventions(data: &ServiceData) -> Vec<String> {
     let mut summary = rest.summary.as_mut().map(std::mem::take).unwrap_or_default();
     // The line about a held move says the same, and the actions must fit on a phone.
     summary.failover.take_if(|_| blocked(data).is_some());
-    let mut all = summary::sentences(&summary, data.now.at_ms);
+    let mut all = summary::summary_sentences(&summary, data.now.at_ms);
     for initial in all.iter_mut().filter_map(|sentence| sentence.get_mut(..1)) {
         initial.make_ascii_uppercase();
     }

@@ -108,7 +108,8 @@ pub(super) async fn planned(visit: &Visit<'_>) -> Panel {
         let buttons = grid.push([
             Cell::new(name),
             Cell::maybe(
-                window.map(|window| notices::window_state(&window, Timestamp(visit.now_ms))),
+                window
+                    .map(|window| notices::describe_window_state(&window, Timestamp(visit.now_ms))),
             ),
             effect,
             Cell::new(if matchers.is_empty() { "everything".into() } else { matchers.join(", ") }),

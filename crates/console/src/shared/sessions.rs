@@ -66,7 +66,7 @@ impl Session {
 }
 
 /// Returns the bound groups, and as many of the others as fit.
-fn kept_groups(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
+fn select_session_groups(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
     // JSON adds two quotes and a comma.
     let size = |group: &String| group.len() + 3;
     let mut bytes: usize = bound.iter().map(size).sum();
@@ -81,7 +81,7 @@ fn kept_groups(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
 }
 
 /// Returns the `Set-Cookie` values that delete the parts in a request, except the first `kept`.
-pub(super) fn deleted_cookies(headers: &HeaderMap, kept: usize) -> Vec<String> {
+pub(super) fn cookie_deletion_headers(headers: &HeaderMap, kept: usize) -> Vec<String> {
     let sent = SESSION_COOKIE_NAMES
         .into_iter()
         .skip(kept)
@@ -91,7 +91,7 @@ pub(super) fn deleted_cookies(headers: &HeaderMap, kept: usize) -> Vec<String> {
 
 impl SharedConsole {
     /// Binds a session to this console and to the terms on which its user was admitted.
-    fn session_context(&self, issuer: &Issuer) -> String {
+    fn session_sealing_context(&self, issuer: &Issuer) -> String {
         let config = &issuer.config;
         let terms = serde_json::json!([
             self.config.url.origin(),
@@ -112,7 +112,7 @@ impl SharedConsole {
     ) -> Result<Vec<String>, OidcError> {
         let user =
             Actor::from_issuer(ActorKind::Person, issuer.name(), &identity.name, &identity.groups);
-        let groups = kept_groups(self.host.bound_groups(&user), &user.groups);
+        let groups = select_session_groups(self.host.bound_groups(&user), &user.groups);
         let mut groups_note = identity.groups_note.clone();
         if groups.len() < user.groups.len() {
             groups_note.push_str("; sign in again after one of them gets a role binding");
@@ -121,7 +121,7 @@ impl SharedConsole {
         let started_at = self.host.now();
         let expires_at = started_at + lifetime;
         let session = Session { name: user.name, groups, groups_note, started_at, expires_at };
-        let sealed = self.pages.sealer().seal(&self.session_context(issuer), &session);
+        let sealed = self.pages.sealer().seal(&self.session_sealing_context(issuer), &session);
         if sealed.len() > SESSION_COOKIE_NAMES.len() * PART_BYTES {
             return Err(OidcError {
                 problem: format!(
@@ -148,7 +148,8 @@ impl SharedConsole {
             .into_iter()
             .map_while(|name| cookies(headers, name).next())
             .collect();
-        let mut contexts = self.config.issuers.iter().map(|it| self.session_context(&it.issuer));
+        let mut contexts =
+            self.config.issuers.iter().map(|it| self.session_sealing_context(&it.issuer));
         let session: Session =
             contexts.find_map(|context| self.pages.sealer().open(&context, &sealed))?;
         // A lifetime that was shortened since applies too.

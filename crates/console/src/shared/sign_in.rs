@@ -14,7 +14,7 @@ use data_encoding::BASE64URL_NOPAD;
 use holdfast_oidc::{OidcError, SignInSecrets, random_secret};
 use url::form_urlencoded::Serializer;
 
-use super::sessions::deleted_cookies;
+use super::sessions::cookie_deletion_headers;
 use super::{ConsoleIssuer, SharedConsole, cookie, set_cookies};
 use crate::browser::cookies;
 use crate::query::Query;
@@ -96,12 +96,12 @@ impl ConsoleIssuer {
         self.issuer.name().unwrap_or_else(|| self.issuer.provider.issuer())
     }
 
-    fn callback(&self) -> String {
+    fn callback_path(&self) -> String {
         self.issuer.name().map_or_else(|| CALLBACK.to_owned(), |name| format!("{CALLBACK}/{name}"))
     }
 
     /// Derives parameters that only this issuer's callback accepts.
-    fn secrets(&self, secret: &str) -> SignInSecrets {
+    fn derive_secrets(&self, secret: &str) -> SignInSecrets {
         SignInSecrets::derive(&format!("{secret}{}", self.issuer.name().unwrap_or_default()))
     }
 }
@@ -111,7 +111,7 @@ fn started(issuer: &ConsoleIssuer, head: &Parts, state: &str) -> Option<(SignInS
     let name = cookie_name(state);
     let (secret, target) = cookies(&head.headers, &name).next()?.split_once('.')?;
     let target = String::from_utf8(BASE64URL_NOPAD.decode(target.as_bytes()).ok()?).ok()?;
-    let secrets = issuer.secrets(secret);
+    let secrets = issuer.derive_secrets(secret);
     (secrets.state == state).then_some((secrets, target))
 }
 
@@ -126,7 +126,7 @@ impl SharedConsole {
     /// Redirects to the only issuer, or offers a choice; afterwards the browser gets `target`.
     pub(super) async fn start_sign_in(&self, target: &str, prompt: Prompt) -> Response {
         if self.config.issuers.len() == 1 {
-            return self.start_sign_in_at(0, target, prompt).await;
+            return self.start_sign_in_with_issuer(0, target, prompt).await;
         }
         let link = |issuer: &ConsoleIssuer| {
             let mut query = Serializer::new(String::new());
@@ -142,17 +142,22 @@ impl SharedConsole {
     }
 
     /// Handles a link of the page that offers the issuers.
-    pub(super) async fn start_chosen_sign_in(&self, head: &Parts) -> Response {
+    pub(super) async fn handle_issuer_choice(&self, head: &Parts) -> Response {
         let query = Query::parse(head.uri.query().unwrap_or_default().as_bytes());
         let prompt = if query.get("prompt") == "login" { Prompt::Always } else { Prompt::IfNeeded };
         let chosen = self.config.issuers.iter().position(|it| it.label() == query.get("issuer"));
         match chosen {
-            Some(index) => self.start_sign_in_at(index, query.get("target"), prompt).await,
+            Some(index) => self.start_sign_in_with_issuer(index, query.get("target"), prompt).await,
             None => self.start_sign_in(query.get("target"), prompt).await,
         }
     }
 
-    async fn start_sign_in_at(&self, index: usize, target: &str, prompt: Prompt) -> Response {
+    async fn start_sign_in_with_issuer(
+        &self,
+        index: usize,
+        target: &str,
+        prompt: Prompt,
+    ) -> Response {
         let _permit = self.sign_ins[index].acquire().await;
         let redirect = self.redirect_to_provider(&self.config.issuers[index], target, prompt).await;
         redirect.unwrap_or_else(|error| Notice::of_error(&error, &self.url(target)).into_response())
@@ -165,8 +170,8 @@ impl SharedConsole {
         prompt: Prompt,
     ) -> Result<Response, OidcError> {
         let secret = random_secret()?;
-        let secrets = chosen.secrets(&secret);
-        let callback = self.url(&chosen.callback());
+        let secrets = chosen.derive_secrets(&secret);
+        let callback = self.url(&chosen.callback_path());
         let mut url = chosen.issuer.authorization_url(&chosen.client, &callback, &secrets).await?;
         if prompt == Prompt::Always {
             url.query_pairs_mut().append_pair("prompt", "login");
@@ -179,7 +184,8 @@ impl SharedConsole {
 
     /// Handles the browser's return from the provider.
     pub(super) async fn finish_sign_in(&self, head: &Parts, page: &str) -> Response {
-        let Some(index) = self.config.issuers.iter().position(|it| it.callback() == page) else {
+        let Some(index) = self.config.issuers.iter().position(|it| it.callback_path() == page)
+        else {
             let why =
                 "this agent does not know the issuer; give all agents the same [oidc] section";
             return Notice::failure(StatusCode::NOT_FOUND, why, "/").into_response();
@@ -210,7 +216,7 @@ impl SharedConsole {
         match identity.and_then(|identity| self.start_session(issuer, &identity)) {
             Ok(mut parts) => {
                 self.end_session(&head.headers).await;
-                parts.extend(deleted_cookies(&head.headers, parts.len()));
+                parts.extend(cookie_deletion_headers(&head.headers, parts.len()));
                 (used, set_cookies(parts), Redirect::to(&target)).into_response()
             }
             Err(error) => (used, Notice::of_error(&error, &target)).into_response(),

@@ -11,7 +11,7 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
-use super::sessions::deleted_cookies;
+use super::sessions::cookie_deletion_headers;
 use super::{Session, SessionHost, SharedConsole, set_cookies};
 
 /// The most sign-outs that an agent remembers by itself, and so the most that wait for a quorum.
@@ -23,9 +23,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The user and start of the sessions that have ended at this agent, newest first.
 #[derive(Clone, Default)]
-pub(super) struct SignedOut(Arc<Mutex<VecDeque<(String, Timestamp)>>>);
+pub(super) struct EndedSessions(Arc<Mutex<VecDeque<(String, Timestamp)>>>);
 
-impl SignedOut {
+impl EndedSessions {
     fn lock(&self) -> MutexGuard<'_, VecDeque<(String, Timestamp)>> {
         self.0.lock()
     }
@@ -46,7 +46,8 @@ impl SignedOut {
 impl SharedConsole {
     pub(super) async fn sign_out(&self, headers: &HeaderMap) -> Response {
         self.end_session(headers).await;
-        (set_cookies(deleted_cookies(headers, 0)), Redirect::to("/auth/signed-out")).into_response()
+        (set_cookies(cookie_deletion_headers(headers, 0)), Redirect::to("/auth/signed-out"))
+            .into_response()
     }
 
     /// Ends the session of a request, if it has one.
@@ -59,7 +60,7 @@ impl SharedConsole {
     }
 }
 
-async fn replicate(host: Arc<dyn SessionHost>, signed_out: SignedOut, session: Session) {
+async fn replicate(host: Arc<dyn SessionHost>, signed_out: EndedSessions, session: Session) {
     use Code::{Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown};
     while signed_out.contains(&session) && host.now() < session.expires_at {
         let Err(status) = host.end(&session).await else { return };

@@ -147,7 +147,7 @@ impl<'a> Backlog<'a> {
         let mut found: Vec<(Option<&'a Service>, BacklogCandidate)> = Vec::new();
         for assessed in all {
             found.extend(
-                service_candidates(assessed)
+                service_backlog_candidates(assessed)
                     .into_iter()
                     .map(|finding| (Some(assessed.service), finding)),
             );
@@ -233,7 +233,7 @@ fn collect_exceptions(all: &[AssessedService<'_>], inventories: &[Inventory]) ->
 }
 
 /// Returns the gaps of a service, waived or not, and its invalid waivers.
-fn service_candidates(assessed: &AssessedService<'_>) -> Vec<BacklogCandidate> {
+fn service_backlog_candidates(assessed: &AssessedService<'_>) -> Vec<BacklogCandidate> {
     let finding = |kind: Kind, text: String, next: &str| {
         BacklogCandidate::new(kind, text, next).with_services(vec![assessed.service.id.clone()])
     };

@@ -26,7 +26,7 @@ pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
 }
 
 /// Warns of the permissions that an upgrade has kept.
-pub(super) async fn open_registration(
+pub(super) async fn check_open_registration(
     facts: &Facts,
     cluster: &pb::GetClusterResponse,
 ) -> Option<Finding> {
@@ -44,7 +44,7 @@ fn registration_warning(services: &[pb::Service]) -> Finding {
          addresses and receive its sealed secrets; before you close it, admit or bind the \
          workloads that register or send heartbeats (docs/guides/register-endpoints.md)"
             .to_owned();
-    let affected = services.iter().filter(|service| lacks_admission(service));
+    let affected = services.iter().filter(|service| lacks_admission_rules(service));
     let names: Vec<String> = affected.map(|service| service.id.clone()).collect();
     if !names.is_empty() {
         text.push_str("; otherwise these services may lose endpoints: ");
@@ -54,7 +54,7 @@ fn registration_warning(services: &[pb::Service]) -> Finding {
 }
 
 /// Returns `true` if a pool depends on heartbeats or registrations, and lists no workloads.
-fn lacks_admission(service: &pb::Service) -> bool {
+fn lacks_admission_rules(service: &pb::Service) -> bool {
     let is_heartbeat =
         |check: &pb::Check| matches!(check.kind, Some(pb::check::Kind::Heartbeat(_)));
     let has_heartbeats = service.checks.iter().any(is_heartbeat);

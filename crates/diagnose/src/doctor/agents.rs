@@ -69,7 +69,7 @@ pub(super) async fn check_other_clusters(client: &Client, survey: &Survey) -> Ve
 pub(super) fn check_quorum(survey: &Survey, margin: Option<QuorumMargin>) -> Vec<Finding> {
     let cluster = &survey.cluster;
     let stopped = || survey.members.iter().any(|member| member.stopped().is_some());
-    if let Some(text) = rivals::conflict(survey) {
+    if let Some(text) = rivals::describe_cluster_conflict(survey) {
         return vec![Finding::bad("quorum", text, rivals::RIVAL_CLUSTERS_ADVICE)];
     }
     if awaits_data(cluster) {

@@ -91,7 +91,7 @@ fn check_certificate_authorities(survey: &Survey, now: u64) -> Vec<Finding> {
     let all = trusted.values().map(|(authority, _)| *authority);
     let own =
         Vec::from_iter(all.filter(|ca| is_authority_name(&ca.holder, &survey.cluster.cluster)));
-    let mut findings = Vec::from_iter(unfinished_rotation(&own, &nodes));
+    let mut findings = Vec::from_iter(check_ca_rotation(&own, &nodes));
     for (authority, names) in trusted.into_values() {
         let subject = format!("CA {}", authority.holder);
         findings.extend(expiry_finding(
@@ -110,7 +110,7 @@ fn check_certificate_authorities(survey: &Survey, now: u64) -> Vec<Finding> {
 }
 
 /// Warns if the agents trust more than one of the cluster's own CAs.
-fn unfinished_rotation(own: &[&pb::CertificateInfo], nodes: &[&pb::Node]) -> Option<Finding> {
+fn check_ca_rotation(own: &[&pb::CertificateInfo], nodes: &[&pb::Node]) -> Option<Finding> {
     let describe = |ca: &&pb::CertificateInfo| {
         let certificates = nodes.iter().filter_map(|node| node.certificate.as_ref());
         let signed = certificates.filter(|one| one.signer == ca.fingerprint).count();

@@ -30,7 +30,7 @@ pub(super) async fn check(survey: &Survey, zones: &[pb::ZoneEntry]) -> Vec<Findi
         return Vec::new();
     }
     let members = &survey.members;
-    let silent = silent_addresses(members, &zones).await;
+    let silent = unresponsive_addresses(members, &zones).await;
     let found = zones.iter().flat_map(|zone| {
         [check_unreachable_servers(zone, members, &silent), check_redundancy(zone, members)]
     });
@@ -38,20 +38,20 @@ pub(super) async fn check(survey: &Survey, zones: &[pb::ZoneEntry]) -> Vec<Findi
     Finding::or_ok(found.flatten().collect(), CHECK, text)
 }
 
-fn glue(server: &pb::NameServer) -> impl Iterator<Item = IpAddr> {
+fn glue_addresses(server: &pb::NameServer) -> impl Iterator<Item = IpAddr> {
     server.addresses.iter().filter_map(|address| address.parse().ok())
 }
 
 /// The DNS listeners of a member; none if it does not respond.
-fn listeners(member: &Member) -> impl Iterator<Item = SocketAddr> {
+fn dns_listeners(member: &Member) -> impl Iterator<Item = SocketAddr> {
     let node = member.answer.as_ref().ok().and_then(|answer| answer.node.as_ref());
     let all = node.into_iter().flat_map(|node| node.dns_address.split(','));
     all.filter_map(|text| text.trim().parse::<SocketAddr>().ok())
 }
 
 /// The addresses at which neither a member nor another server answers on port 53.
-async fn silent_addresses(members: &[Member], zones: &[&pb::ZoneEntry]) -> BTreeSet<IpAddr> {
-    let sockets: BTreeSet<SocketAddr> = members.iter().flat_map(listeners).collect();
+async fn unresponsive_addresses(members: &[Member], zones: &[&pb::ZoneEntry]) -> BTreeSet<IpAddr> {
+    let sockets: BTreeSet<SocketAddr> = members.iter().flat_map(dns_listeners).collect();
     let served: BTreeSet<IpAddr> = sockets.iter().map(SocketAddr::ip).collect();
     let mut others = BTreeMap::new();
     for zone in zones {
@@ -60,7 +60,7 @@ async fn silent_addresses(members: &[Member], zones: &[&pb::ZoneEntry]) -> BTree
             // The public address of a member is often out of reach from behind its NAT.
             false => !zone.follows_members,
         };
-        let addresses = zone.name_servers.iter().flat_map(glue).filter(is_in_doubt);
+        let addresses = zone.name_servers.iter().flat_map(glue_addresses).filter(is_in_doubt);
         others.extend(addresses.map(|ip| (ip, zone.name.as_str())));
     }
     // The zones of a trial on loopback are not delegated, and often have example addresses.
@@ -97,7 +97,9 @@ fn check_unreachable_servers(
     for server in &zone.name_servers {
         let is_down = zone.follows_members && !running.contains(&server.name);
         let is_dead = |ip: &IpAddr| is_down || silent.contains(ip);
-        dead.extend(glue(server).filter(is_dead).map(|ip| format!("{} at {ip}", server.name)));
+        dead.extend(
+            glue_addresses(server).filter(is_dead).map(|ip| format!("{} at {ip}", server.name)),
+        );
     }
     let text = format!("name servers of {apex} do not respond from here: {}", dead.join(", "));
     let next = match zone.follows_members {
@@ -113,8 +115,8 @@ fn check_unreachable_servers(
 fn check_redundancy(zone: &pb::ZoneEntry, members: &[Member]) -> Option<Finding> {
     let apex = &zone.name;
     let hosts: BTreeSet<IpAddr> =
-        members.iter().filter_map(|one| Some(listeners(one).next()?.ip())).collect();
-    let all: BTreeSet<IpAddr> = zone.name_servers.iter().flat_map(glue).collect();
+        members.iter().filter_map(|one| Some(dns_listeners(one).next()?.ip())).collect();
+    let all: BTreeSet<IpAddr> = zone.name_servers.iter().flat_map(glue_addresses).collect();
     let has_several = match zone.name_servers.as_slice() {
         [_] => false,
         // A name outside the zone needs no glue.

@@ -43,14 +43,14 @@ pub(super) fn finding(new: &BTreeSet<String>) -> Option<Finding> {
 /// Returns `true` if no endpoint of unknown health is overdue for its first result.
 fn awaits_first_result(stored: &pb::ServiceEntry, now: u64) -> bool {
     let checks = stored.spec.iter().flat_map(|spec| &spec.checks);
-    let grace_ms = checks.map(first_result_ms).max().unwrap_or(0);
+    let grace_ms = checks.map(time_to_first_result_ms).max().unwrap_or(0);
     let endpoints = stored.status.iter().flat_map(|status| &status.endpoints);
     let mut unknown = endpoints.filter(|one| one.verdict() == pb::Verdict::Unknown);
     unknown.all(|one| now.saturating_sub(one.since_ms) <= grace_ms)
 }
 
 /// Returns how long a check may take to produce its first result.
-fn first_result_ms(check: &pb::Check) -> u64 {
+fn time_to_first_result_ms(check: &pb::Check) -> u64 {
     let first = if let Some(pb::check::Kind::Heartbeat(heartbeat)) = &check.kind {
         heartbeat.ttl_ms
     } else {

@@ -167,7 +167,7 @@ fn worst_fault(line: &pb::ServiceLine) -> Option<ServiceFault> {
         return Some(ServiceFault::NoPrimary);
     }
     let serves_dead = line.served_down > 0
-        || holdfast_present::summary::undelivered(line).any(|it| it.served_down > 0);
+        || holdfast_present::summary::pending_deliveries(line).any(|it| it.served_down > 0);
     // A guardrail can keep the all-down answer after an endpoint has recovered.
     if line.basis() == pb::Basis::AllDown && (line.up == 0 || line.refused) {
         Some(ServiceFault::NothingUp)

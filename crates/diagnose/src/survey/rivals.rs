@@ -20,7 +20,7 @@ pub const RIVAL_CLUSTERS_ADVICE: &str = "compare them with `holdfast status --en
     docs/guides/maintain-a-cluster.md";
 
 /// Describes the conflict, if the surveyed agents belong to more than one cluster.
-pub fn conflict(survey: &Survey) -> Option<String> {
+pub fn describe_cluster_conflict(survey: &Survey) -> Option<String> {
     let answers = survey.members.iter().filter_map(|member| member.answer.as_ref().ok());
     let rival = answers
         .chain(&survey.strangers)
@@ -37,12 +37,14 @@ pub fn conflict(survey: &Survey) -> Option<String> {
 ///
 /// Neither side accepts the other's certificate, so only the handshake shows this.
 pub async fn describe_ca_mismatches(client: &Client, survey: &Survey) -> Vec<String> {
-    let found =
-        survey.members.iter().map(|member| other_ca(client, &survey.cluster.cluster, member));
+    let found = survey
+        .members
+        .iter()
+        .map(|member| describe_ca_mismatch(client, &survey.cluster.cluster, member));
     join_all(found).await.into_iter().flatten().collect()
 }
 
-async fn other_ca(client: &Client, cluster: &str, member: &Member) -> Option<String> {
+async fn describe_ca_mismatch(client: &Client, cluster: &str, member: &Member) -> Option<String> {
     let pb::Member { name, api_address, last_heard_ms, .. } = &member.listed;
     let is_rejected =
         member.answer.as_ref().err()?.problems().any(|it| it.contains(REJECTED_CERTIFICATE_TEXT));

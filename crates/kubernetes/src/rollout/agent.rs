@@ -60,7 +60,7 @@ impl Agent {
         };
         Ok(Self {
             name,
-            health: health(&pod, min_ready_seconds).await,
+            health: pod_health(&pod, min_ready_seconds).await,
             is_outdated: pod
                 .labels()
                 .get("controller-revision-hash")
@@ -70,7 +70,7 @@ impl Agent {
     }
 
     /// Options that delete the pod only as it was read.
-    pub(super) fn if_unchanged(&self) -> DeleteParams {
+    pub(super) fn conditional_delete_params(&self) -> DeleteParams {
         let resource_version = self.resource_version.clone();
         DeleteParams::default().preconditions(Preconditions { resource_version, uid: None })
     }
@@ -89,7 +89,7 @@ impl Agent {
     }
 }
 
-async fn health(pod: &Pod, min_ready_seconds: i32) -> Health {
+async fn pod_health(pod: &Pod, min_ready_seconds: i32) -> Health {
     let Some(status) = &pod.status else { return Health::Unready };
     let Some(since) = ready_since(status) else {
         return if is_stopped(status) { Health::Stopped } else { Health::Unready };

@@ -115,7 +115,7 @@ pub(super) fn build(mut keys: CheckKeys, tls: Option<TlsOptions>) -> Result<Http
         reuse_connection: http.reuse_connection.unwrap_or(false),
         watch_connection: http.watch_connection.unwrap_or(false),
         standby_status: expect.standby_status.into_iter().map(|codes| codes.0).collect(),
-        body: Bytes::or_empty(http.body),
+        body: Bytes::unwrap_or_empty(http.body),
         assertions: expect.assertions.into_iter().map(|form| form.0).collect(),
         oauth2: http.oauth2.map(|form| {
             Box::new(OAuth2 {
@@ -175,7 +175,7 @@ pub(super) fn export(check: &HttpCheck, keys: &mut CheckKeys) {
     http.follow_redirects = Some(check.follow_redirects);
     http.reuse_connection = check.reuse_connection.then_some(true);
     http.watch_connection = check.watch_connection.then_some(true);
-    http.body = Bytes::non_empty(&check.body);
+    http.body = Bytes::from_non_empty(&check.body);
     http.cookies = check.cookies.then_some(true);
     http.websocket = check.websocket.then_some(true);
     http.max_body_bytes = check.max_body_bytes;

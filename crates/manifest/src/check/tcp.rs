@@ -22,8 +22,8 @@ pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<TcpCheck
     Ok(TcpCheck {
         port: keys.common.port,
         proxy_protocol: keys.http.proxy_protocol.map(Into::into),
-        send: Bytes::or_empty(keys.tcp.send),
-        expect: Bytes::or_empty(keys.tables.expect.unwrap_or_default().received),
+        send: Bytes::unwrap_or_empty(keys.tcp.send),
+        expect: Bytes::unwrap_or_empty(keys.tables.expect.unwrap_or_default().received),
         tls: tls.or_else(|| upgrades.then(default_options)),
         dialogue,
         watch_connection: keys.http.watch_connection.unwrap_or(false),
@@ -31,8 +31,8 @@ pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<TcpCheck
 }
 
 pub(super) fn export(check: &TcpCheck, keys: &mut CheckKeys) {
-    keys.tcp.send = Bytes::non_empty(&check.send);
-    keys.tables.expect.get_or_insert_default().received = Bytes::non_empty(&check.expect);
+    keys.tcp.send = Bytes::from_non_empty(&check.send);
+    keys.tables.expect.get_or_insert_default().received = Bytes::from_non_empty(&check.expect);
     keys.http.dialogue = check.dialogue.iter().map(Into::into).collect();
     keys.http.proxy_protocol = check.proxy_protocol.map(Into::into);
     keys.http.watch_connection = check.watch_connection.then_some(true);

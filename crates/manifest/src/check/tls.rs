@@ -154,5 +154,5 @@ fn read_pem(
     if bytes.len() > MAX_FILE_BYTES {
         return Err(unreadable(&format_args!("it has more than {MAX_FILE_BYTES} bytes")));
     }
-    saved::pem_text(bytes, why_not).map_err(|e| unreadable(&e))
+    saved::decode_pem_file(bytes, why_not).map_err(|e| unreadable(&e))
 }

@@ -10,7 +10,7 @@ use super::{KnownLabelValues, MAX_NAMED, matchers_of};
 use crate::Manifest;
 
 /// Warns of matcher values that are wrong in every cluster.
-pub fn of_resource(resource: &Resource) -> Vec<String> {
+pub fn matcher_value_warnings(resource: &Resource) -> Vec<String> {
     about(resource, KnownLabelValues::everywhere().doubts(&matchers_of(&resource.spec)))
 }
 
@@ -55,7 +55,7 @@ fn add_groups<'a>(route: &'a DeclaredRoute, names: &mut BTreeSet<&'a str>) {
 }
 
 /// Warns of label names and values in the matchers of a resource that are not `known`.
-pub fn unknown_labels(resource: &Resource, known: &KnownLabelValues) -> Vec<String> {
+pub fn unknown_label_warnings(resource: &Resource, known: &KnownLabelValues) -> Vec<String> {
     let values = known.doubts(&matchers_of(&resource.spec));
     about(resource, unknown_names(resource, known).into_iter().chain(values))
 }
@@ -88,7 +88,7 @@ mod tests {
         let mut service = sample::service(sample::SERVICE);
         service.context.metadata.labels.insert("env".into(), "prod".into());
         let documents = [Manifest::Service(service), Manifest::Resource(resource.clone())];
-        [label_name_warnings(&documents), of_resource(&resource)].concat()
+        [label_name_warnings(&documents), matcher_value_warnings(&resource)].concat()
     }
 
     #[test]

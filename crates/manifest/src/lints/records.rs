@@ -9,7 +9,7 @@ use holdfast_types::spec::{Kind, Record, RecordData, Zone};
 use super::{MAX_NAMED, NO_BREAK, is_pasted};
 
 /// What a zone's own text gives rise to.
-pub fn of_zone(zone: &Zone) -> Vec<String> {
+pub fn zone_warnings(zone: &Zone) -> Vec<String> {
     let alias = |record: &Record| match &record.data {
         RecordData::Cname(target) => Some((record.name.clone(), target.clone())),
         _ => None,
@@ -103,7 +103,7 @@ mod tests {
         let spec = format!("spec: {{ records: [{}],", records.join(", "));
         let text = sample::ZONE.replace("spec: {", &spec);
         match &parse(&text, Format::Yaml, &NoFiles).expect("right")[..] {
-            [Manifest::Zone(zone)] => of_zone(zone),
+            [Manifest::Zone(zone)] => zone_warnings(zone),
             other => panic!("{other:?}"),
         }
     }

@@ -27,7 +27,7 @@ pub fn names_of_services(documents: &[Manifest]) -> BTreeSet<&DnsName> {
 }
 
 /// The warning for a record whose target does not exist.
-pub fn missing_target(zone: &Zone, record: &Record, target: &DnsName) -> String {
+pub fn missing_target_warning(zone: &Zone, record: &Record, target: &DnsName) -> String {
     format!(
         "zone {}: the {} record of {} points to {target}, which does not exist; correct it, \
          or define {target}",

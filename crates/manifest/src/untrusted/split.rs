@@ -5,9 +5,9 @@ use std::ops::Range;
 use serde::de::IgnoredAny;
 
 /// Returns the byte range of each document, or `None` if they cannot be separated.
-pub(super) fn documents(text: &str) -> Option<Vec<Range<usize>>> {
+pub(super) fn document_ranges(text: &str) -> Option<Vec<Range<usize>>> {
     if text.trim_start().starts_with('[') {
-        return json_elements(text);
+        return json_element_ranges(text);
     }
     let mut ranges = Vec::new();
     let mut start = 0;
@@ -27,7 +27,7 @@ pub(super) fn documents(text: &str) -> Option<Vec<Range<usize>>> {
     Some(ranges)
 }
 
-fn json_elements(text: &str) -> Option<Vec<Range<usize>>> {
+fn json_element_ranges(text: &str) -> Option<Vec<Range<usize>>> {
     let mut ranges = Vec::new();
     let mut rest = text.trim_start().strip_prefix('[')?;
     loop {

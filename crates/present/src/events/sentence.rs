@@ -107,7 +107,7 @@ fn describe_operational_event(record: &pb::AuditRecord, event: &Event) -> Option
     Some(match event {
         Event::SelectionChanged(e) => describe_move_with_cause(service, e, cause(e)),
         Event::MoveBlocked(e) => {
-            format!("{service}: {}", blocked_sentence(e.wanted.as_ref(), e.reason()))
+            format!("{service}: {}", blocked_change_sentence(e.wanted.as_ref(), e.reason()))
         }
         Event::MoveWithheld(e) => {
             let wanted = answer(e.wanted.as_ref());
@@ -121,7 +121,7 @@ fn describe_operational_event(record: &pb::AuditRecord, event: &Event) -> Option
             format!("endpoint {} of {service} is {verdict} by check {}{why}", e.endpoint, e.check)
         }
         Event::OverrideSet(order) => {
-            let what = humanize::stored_override(order);
+            let what = humanize::describe_stored_override(order);
             let until = humanize::moment(order.expires_at_ms);
             let text =
                 format!("{} set the override {what} for {service} until {until}", order.actor);
@@ -129,7 +129,8 @@ fn describe_operational_event(record: &pb::AuditRecord, event: &Event) -> Option
         }
         Event::OverrideEnded(e) => {
             let ended = e.r#override.as_ref();
-            let what = ended.map_or_else(|| humanize::order(None), humanize::stored_override);
+            let what =
+                ended.map_or_else(|| humanize::order(None), humanize::describe_stored_override);
             with_reason(format!("{} ended the override {what} for {service}", e.by), &e.reason)
         }
         Event::Guided(change) => format!("{service}: {}", super::guided(change)?),
@@ -212,7 +213,7 @@ pub fn describe_move_with_cause(service: &str, e: &pb::SelectionChanged, why: &s
         _ => format!("now resolves to {}", answer(e.after.as_ref())),
     };
     let text = format!("{service} {way}, because {why}");
-    match e.all_down.as_ref().map(humanize::all_down_effect) {
+    match e.all_down.as_ref().map(humanize::describe_all_down_effect) {
         Some(effect) => format!("{text}: no endpoint is up, so {effect}"),
         None => text,
     }
@@ -260,7 +261,7 @@ fn describe_blocked_change(wanted: Option<&pb::Selection>, reason: pb::BlockReas
 }
 
 /// Says which change was blocked, and by what.
-pub fn blocked_sentence(wanted: Option<&pb::Selection>, reason: pb::BlockReason) -> String {
+pub fn blocked_change_sentence(wanted: Option<&pb::Selection>, reason: pb::BlockReason) -> String {
     format!("{} was blocked ({})", describe_blocked_change(wanted, reason), brake(reason))
 }
 

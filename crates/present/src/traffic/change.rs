@@ -39,7 +39,7 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Clear(ended @ pb::Override { id, actor, reason, .. }) => {
-                let order = humanize::stored_override(ended);
+                let order = humanize::describe_stored_override(ended);
                 write!(f, "clear override {id} ({order}, by {actor}: {reason})")
             }
             Self::Unpin(plan) => {

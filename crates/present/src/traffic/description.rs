@@ -48,7 +48,7 @@ impl Description {
         let first = effects.ended.iter().cloned().map(Step::Clear);
         let first = first.chain(effects.ended_plan.clone().map(Step::Unpin));
         let first = first.chain(switchover.clone().map(Step::Switchover));
-        let last = last_step(&goal, response.created.as_ref(), effects.skips_delays);
+        let last = describe_last_step(&goal, response.created.as_ref(), effects.skips_delays);
         let dns = effects.answers.iter().cloned().map(DnsChange::from);
         Ok(Self {
             goal,
@@ -121,7 +121,11 @@ fn goal_from_response(response: &pb::MoveTrafficResponse) -> Option<Goal> {
     })
 }
 
-fn last_step(goal: &Goal, created: Option<&pb::Override>, skips_delays: bool) -> Option<String> {
+fn describe_last_step(
+    goal: &Goal,
+    created: Option<&pb::Override>,
+    skips_delays: bool,
+) -> Option<String> {
     let lasting_ms = created.map(|it| it.expires_at_ms.saturating_sub(it.set_at_ms));
     match (goal, lasting_ms) {
         (Goal::Drain(scope), Some(ms)) => {

@@ -113,7 +113,7 @@ fn pattern_cost_error(documents: &[Manifest]) -> Option<pb::ManifestError> {
         Manifest::Service(service) => Some(&service.checks),
         _ => None,
     });
-    let error = check_patterns::limit_batch(checks.flatten()).err()?;
+    let error = check_patterns::check_batch_cost(checks.flatten()).err()?;
     Some(invalid(&error.field, &error.problem))
 }
 

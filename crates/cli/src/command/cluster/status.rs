@@ -35,7 +35,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let others = others.map(|text| format!("{text}; {}", rivals::OTHER_CA_ADVICE));
     session.out.page(&page(&survey, clock::now().0).warnings(others))?;
     let well = survey.cluster.quorum
-        && rivals::conflict(&survey).is_none()
+        && rivals::describe_cluster_conflict(&survey).is_none()
         && survey.members.iter().all(|member| {
             member
                 .answer
@@ -181,7 +181,8 @@ fn certificate_cell(expires_at_ms: Option<u64>, now: u64) -> Cell {
 fn warnings(survey: &Survey) -> Vec<String> {
     let mut warnings = Vec::new();
     warnings.extend(
-        rivals::conflict(survey).map(|text| format!("{text}; {}", rivals::RIVAL_CLUSTERS_ADVICE)),
+        rivals::describe_cluster_conflict(survey)
+            .map(|text| format!("{text}; {}", rivals::RIVAL_CLUSTERS_ADVICE)),
     );
     if let Some((text, next)) = dismissal(&survey.cluster) {
         warnings.push(format!("{text}; {next}"));

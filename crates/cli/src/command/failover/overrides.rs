@@ -237,7 +237,7 @@ pub(super) fn table(overrides: &[pb::Override], now: u64) -> Table {
         table.row([
             Cell::new(order.id),
             order.service.as_str().into(),
-            humanize::stored_override(order).into(),
+            humanize::describe_stored_override(order).into(),
             order.actor.as_str().into(),
             humanize::duration(order.expires_at_ms.saturating_sub(now)).into(),
             order.reason.as_str().into(),

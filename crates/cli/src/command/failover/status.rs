@@ -118,7 +118,7 @@ pub(crate) async fn run(mut args: Args, session: &Session) -> Outcome {
     let mut page = page(&answer, cluster.as_ref(), seen);
     if let Some(detail) = &detail {
         for summary in answer.services.iter().filter_map(|line| line.summary.as_ref()) {
-            let sentences = summary::sentences(summary, now);
+            let sentences = summary::summary_sentences(summary, now);
             let lines: Vec<_> = sentences.iter().map(|sentence| shown(sentence)).collect();
             page = page.text(format!("\n{}", lines.join("\n")));
         }
@@ -308,7 +308,7 @@ fn warnings(
     warnings.extend(offline_status::warnings(&answer.node, &answer.offline_orders));
     warnings.extend(cluster.and_then(crate::placement::weakness));
     warnings.extend(refused(answer));
-    warnings.extend(answer.evacuations.iter().map(summary::evacuation));
+    warnings.extend(answer.evacuations.iter().map(summary::describe_evacuation));
     warnings.extend(plan::open_lines(&answer.runs));
     if let Some(pause) = &answer.pause {
         warnings.push(format!(

@@ -1,6 +1,6 @@
 //! `holdfast drift list | release`, and the warning for a change outside a resource's set.
 
-pub(crate) use holdfast_apply::warnings::drift as warning;
+pub(crate) use holdfast_apply::warnings::drift_warning as warning;
 use holdfast_state::resources::revision::DeclarationKey;
 use holdfast_wire::pb::v1 as pb;
 

@@ -10,7 +10,7 @@ pub(crate) use holdfast_client::reads::list_own_resources as all;
 use holdfast_ops::resource::{
     Effect, Period, Resource, ResourceKey, ResourceKind, ResourceSpec, Timetable,
 };
-use holdfast_present::notices::{period_state, standing, window_state};
+use holdfast_present::notices::{describe_period_state, describe_window_state, standing};
 use holdfast_types::Timestamp;
 use holdfast_types::time::millis;
 use holdfast_wire::Convert as _;
@@ -206,10 +206,10 @@ pub(crate) fn page(kind: ResourceKind, table: Table, entries: Vec<Value>, nothin
 /// Describes whether a window, freeze or silence is active or scheduled.
 pub(crate) fn state(resource: &Resource, now: Timestamp) -> String {
     if let ResourceSpec::Silence(silence) = &resource.spec {
-        return period_state(silence.from.map(|from| from.0), silence.until.0, now);
+        return describe_period_state(silence.from.map(|from| from.0), silence.until.0, now);
     }
     let window = window_of(&resource.spec).and_then(Result::ok);
-    window.map_or_else(|| "unknown".to_owned(), |window| window_state(&window, now))
+    window.map_or_else(|| "unknown".to_owned(), |window| describe_window_state(&window, now))
 }
 
 /// What JSON says of a declaration: its standing, and when it takes place.

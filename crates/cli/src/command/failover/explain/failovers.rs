@@ -170,7 +170,7 @@ fn failures(endpoints: &[&str], earlier: &[pb::AuditRecord]) -> Option<String> {
                 Some(format!("{name} failed check {}{why}", down.check))
             }
             Event::EjectionChanged(change) if change.ejected => {
-                Some(holdfast_present::events::ejection(change))
+                Some(holdfast_present::events::describe_ejection(change))
             }
             _ => None,
         }

@@ -266,8 +266,9 @@ impl Replay {
     fn notes(&self) -> Vec<String> {
         let note = |record: &pb::AuditRecord| {
             let at = humanize::moment(record.at_ms);
-            let block =
-                |wanted, reason| format!("{} at {at}", sentence::blocked_sentence(wanted, reason));
+            let block = |wanted, reason| {
+                format!("{} at {at}", sentence::blocked_change_sentence(wanted, reason))
+            };
             match event(record)? {
                 Event::MoveBlocked(it) => Some(block(it.wanted.as_ref(), it.reason())),
                 Event::MoveWithheld(it) => {

@@ -3,7 +3,7 @@
 use holdfast_failover::decision::BlockReason;
 use holdfast_present::events::sentence;
 use holdfast_present::moves::MoveKind;
-use holdfast_present::summary::{delivery_note, undelivered};
+use holdfast_present::summary::{delivery_note, pending_deliveries};
 use holdfast_types::ServiceId;
 use holdfast_wire::pb::v1 as pb;
 
@@ -184,7 +184,7 @@ impl Facts {
         rows.iter_mut().for_each(|row| row.in_dns &= !self.is_between_writers());
         let mut causes = Vec::from_iter(self.writer_trouble());
         causes.extend(endpoints::trouble(&rows, ("is", "are")));
-        causes.extend(undelivered(&self.line).map(delivery_note));
+        causes.extend(pending_deliveries(&self.line).map(delivery_note));
         causes.extend(strain(&self.line));
         if causes.is_empty() {
             causes.push(endpoints::all_up(&rows));
@@ -234,7 +234,8 @@ impl Facts {
                 true => "no writer".to_owned(),
                 false => addresses(&self.status.selection.clone().unwrap_or_default()),
             };
-            let verb = if undelivered(&self.line).next().is_some() { "should be" } else { "is" };
+            let verb =
+                if pending_deliveries(&self.line).next().is_some() { "should be" } else { "is" };
             return format!("not answered by Holdfast; {subject} {verb} served by {answer}");
         }
         let dns = self.spec.dns.clone().unwrap_or_default();
@@ -301,8 +302,9 @@ impl Facts {
             }
         });
         let is_avoidable = rows.iter().any(|row| row.health == "up" && !row.in_dns);
-        let is_overridden_down =
-            state(&self.line) == "down" && is_avoidable && undelivered(&self.line).next().is_none();
+        let is_overridden_down = state(&self.line) == "down"
+            && is_avoidable
+            && pending_deliveries(&self.line).next().is_none();
         let urgent = clear.clone().filter(|_| is_overridden_down);
         let degraded = self.reasons(("failing_check", "")).find_map(|one| fact(one, "next_step"));
         let probe = probe.or(degraded.map(str::to_owned));

@@ -39,7 +39,12 @@ pub(super) async fn clear(id: &ServiceId, reason: &str, session: &Session) -> Ou
     service::get(&client, id, false).await?;
     let listed = fetch(&client, Some(id), false).await?;
     let describe = |one: &pb::Override| {
-        format!("override {} ({}, by {})", one.id, humanize::stored_override(one), one.actor)
+        format!(
+            "override {} ({}, by {})",
+            one.id,
+            humanize::describe_stored_override(one),
+            one.actor
+        )
     };
     let all: Vec<String> = listed.overrides.iter().map(describe).collect();
     if all.len() > 1 && session.terminal {

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-pub(crate) use holdfast_client::reads::plan_checks as fetch;
+pub(crate) use holdfast_client::reads::list_plan_checks as fetch;
 use holdfast_state::recovery::readiness::PlanConcern;
 use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;

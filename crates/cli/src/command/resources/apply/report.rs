@@ -170,8 +170,8 @@ pub(super) fn intended(documents: &[Manifest]) -> Page {
     let data: Vec<Value> = documents.iter().map(sent).collect();
     let doubts = documents.iter().flat_map(|document| match document {
         Manifest::Service(service) => lints::of_service(service, Floor::Usual, crate::clock::now()),
-        Manifest::Zone(zone) => lints::of_zone(zone),
-        Manifest::Resource(one) => lints::of_resource(one),
+        Manifest::Zone(zone) => lints::zone_warnings(zone),
+        Manifest::Resource(one) => lints::matcher_value_warnings(one),
     });
     Page::line(json!({ "documents": data }), format!("{}\nnothing was sent", lines.join("\n")))
         .warnings(doubts.chain(lints::label_name_warnings(documents)))

@@ -35,7 +35,7 @@ pub(super) fn parse(text: &str, expand: &dyn Fn(&str) -> String) -> Result<Vec<N
     reader.documents().map_err(|(line, problem)| {
         let odd = text.lines().nth(line.saturating_sub(1)).and_then(text_input::lookalike);
         let odd = odd.map(|what| format!("; the line has {what}")).or_else(|| {
-            let (line, what) = holdfast_host::saved::lookalike_in_yaml(&text)?;
+            let (line, what) = holdfast_host::saved::find_yaml_lookalike_character(&text)?;
             Some(format!("; line {line} has {what}"))
         });
         let odd = odd.unwrap_or_default();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use holdfast_apply::warnings::removed_name_servers;
+use holdfast_apply::warnings::removed_name_servers_warning;
 use holdfast_types::DnsName;
 use holdfast_types::spec::{Soa, Zone};
 use holdfast_wire::Convert as _;
@@ -69,7 +69,7 @@ async fn clear_declared_name_servers(
     }
     zone.name_servers.clear();
     let preview = apply(client, &zone, stored.revision, true).await?;
-    if let Some(warning) = removed_name_servers(&zone, &preview.removed_name_servers) {
+    if let Some(warning) = removed_name_servers_warning(&zone, &preview.removed_name_servers) {
         session.out.aside(&Page::new(json!(null)).warnings(Some(warning)));
     }
     session.confirm(&format!(

@@ -191,7 +191,7 @@ fn read(path: &Path, apex: Option<&DnsName>) -> Result<(Zone, Vec<String>), Fail
         return Err(unreadable(format!("exceeds the limit of {MAX_INPUT} bytes")));
     }
     // Records may hold bytes that are no text.
-    let text = text_input::text_or_bytes(bytes);
+    let text = text_input::decode_text_or_keep_bytes(bytes);
     if let Some(other) = foreign_formats::of(&text) {
         return Err(unreadable(other.what.to_owned()).next(other.next));
     }

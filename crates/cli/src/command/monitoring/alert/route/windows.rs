@@ -124,7 +124,7 @@ impl Muting {
         };
         let times = window_of(&state.spec)?.ok().filter(|window| !window.is_over(now))?;
         let (reason, until) = declared(resources, &key, now)?;
-        let when = holdfast_present::notices::window_state(&times, now);
+        let when = holdfast_present::notices::describe_window_state(&times, now);
         let warning = format!("{key} could mute it{whom}, {when}: {reason}");
         Some(Self { window: key.name, route, until, warning })
     }

@@ -30,7 +30,7 @@ pub(super) fn endings(
         ending(pause.expires_at_ms, text)
     }));
     all.extend(orders.overrides.iter().map(|one| {
-        let order = humanize::stored_override(one);
+        let order = humanize::describe_stored_override(one);
         let text = format!("override {} ({order}) of {} ends: {}", one.id, one.service, one.reason);
         ending(one.expires_at_ms, text)
     }));
