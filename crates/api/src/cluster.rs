@@ -8,7 +8,7 @@ mod probe_sources;
 use std::sync::Arc;
 
 use holdfast_audit::Health;
-use holdfast_failover::quorum_margin::{LOST_AFTER, Voter, VoterView, reports_missing};
+use holdfast_failover::quorum_margin::{LOST_AFTER, Voter, VoterView, are_reports_missing};
 use holdfast_state::cluster::membership::{self as joining, MembershipChange};
 use holdfast_state::{Command, State, View};
 use holdfast_types::logic_version::SILENT_MEMBER_REMOVAL;
@@ -316,7 +316,7 @@ fn quorum_margin(overview: &GroupOverview, view: &View) -> pb::QuorumMargin {
         id: member.id,
         is_leader: overview.leader == Some(member.id),
         acknowledged_ago: member.last_heard,
-        reports_missing: view.agents.get(&member.id).is_some_and(reports_missing),
+        reports_missing: view.agents.get(&member.id).is_some_and(are_reports_missing),
     };
     let voters = VoterView {
         voters: overview.members.iter().filter(|member| member.voter).map(voter).collect(),

@@ -90,7 +90,7 @@ pub struct ProviderFailure {
 
 impl ProviderFailure {
     /// Returns the time from which the failure alerts.
-    pub fn alerts_at(&self) -> Timestamp {
+    pub fn alert_time(&self) -> Timestamp {
         self.since + FAILURE_ALERT_AFTER
     }
 }
@@ -188,7 +188,7 @@ pub struct OutdatedAnswer {
 
 impl OutdatedAnswer {
     /// Returns the number of endpoints and unknown addresses.
-    pub fn destinations(&self) -> usize {
+    pub fn destination_count(&self) -> usize {
         self.endpoints.len() + self.unknown
     }
 }
@@ -269,7 +269,7 @@ impl Delivery {
     }
 
     /// Starts a lag unless there is one, and returns it.
-    pub fn fall_behind(&mut self, now: Timestamp) -> &mut DeliveryLag {
+    pub fn start_lag(&mut self, now: Timestamp) -> &mut DeliveryLag {
         let index = self.decided_index;
         self.lag.get_or_insert_with(|| DeliveryLag::new(index, now))
     }
@@ -296,7 +296,7 @@ impl Delivery {
     /// Returns what the provider answers in place of `served`, the endpoints of `epoch`.
     ///
     /// That is what was found there, or else what it last accepted.
-    pub fn outdated(
+    pub fn outdated_answer(
         &self,
         spec: &Service,
         hosts: &Hosts,

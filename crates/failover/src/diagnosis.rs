@@ -106,7 +106,7 @@ pub fn diagnose(evidence: &Evidence) -> WriterFault {
 pub struct Evidence {
     /// What its checks show.
     pub symptom: Symptom,
-    /// Time since [`Diagnosis::detaching_since`].
+    /// Time since [`Diagnosis::detach_start_time`].
     pub lasted: Duration,
     /// Result of the last test commit.
     pub test_commit: TestCommit,
@@ -114,7 +114,7 @@ pub struct Evidence {
     pub can_detach: bool,
     /// `true` if commits may wait for a standby that is down, lags, or cannot take over.
     pub has_faulty_standby: bool,
-    /// `true` before [`LastFailover::holds_until`].
+    /// `true` before [`LastFailover::hold_end_time`].
     pub is_held: bool,
 }
 
@@ -281,12 +281,12 @@ impl Diagnosis {
     }
 
     /// Returns the time from which [`DETACH_WITHIN`] counts.
-    pub fn detaching_since(&self) -> Timestamp {
+    pub fn detach_start_time(&self) -> Timestamp {
         self.waiting_since.unwrap_or(self.since)
     }
 
     /// Returns `true` if a test commit could change the diagnosis.
-    pub fn needs_test(&self) -> bool {
+    pub fn needs_test_commit(&self) -> bool {
         self.symptom == Symptom::Overloaded
             || self.symptom == Symptom::Failing && self.fault == WriterFault::Recurring
     }
@@ -316,7 +316,7 @@ impl LastFailover {
     /// Returns the time until which a writer with the same symptom is kept.
     ///
     /// Every hold ends, because the second server may have failed for a reason of its own.
-    pub fn holds_until(&self, diagnosis: &Diagnosis) -> Timestamp {
+    pub fn hold_end_time(&self, diagnosis: &Diagnosis) -> Timestamp {
         let hold = INITIAL_FAILOVER_BACKOFF.saturating_mul(2_u32.saturating_pow(self.repeats));
         let until = self.at + hold.min(MAX_FAILOVER_BACKOFF);
         match (diagnosis.symptom, diagnosis.test_commit) {

@@ -37,7 +37,7 @@ impl Candidate<'_> {
 }
 
 /// Returns the candidates that are ejected from now on.
-pub fn ejected(spec: &Service, candidates: &[Candidate<'_>]) -> BTreeSet<EndpointName> {
+pub fn ejected_endpoints(spec: &Service, candidates: &[Candidate<'_>]) -> BTreeSet<EndpointName> {
     let Some(limit) = spec.failover.max_failure_percent else { return BTreeSet::new() };
     let serves_one_pool = spec.policy == Policy::Failover;
     let mut sharing_traffic: BTreeMap<_, Vec<&Candidate<'_>>> = BTreeMap::new();

@@ -179,7 +179,7 @@ impl Intent {
     }
 
     /// Returns `true` if the record has this effect, and no obstacle.
-    pub fn applies(&self, effect: IntentEffect) -> bool {
+    pub fn has_active_effect(&self, effect: IntentEffect) -> bool {
         self.effect == effect && self.obstacle.is_none()
     }
 
@@ -187,7 +187,7 @@ impl Intent {
     ///
     /// Plans and drills yield to an operator who pins the endpoint, forces it up or fails over to
     /// it. No other avoidance is ever cancelled, because the server may be under maintenance.
-    pub fn cancelled_by<'a>(
+    pub fn cancelling_intent<'a>(
         &self,
         all: &'a [Self],
         pool: &PoolName,

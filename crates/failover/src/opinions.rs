@@ -115,7 +115,7 @@ impl CountedOpinions {
     }
 
     /// Returns the opinion of an observer, if it counts.
-    pub fn by_observer(&self, observer: AgentId) -> Option<&OpinionState> {
+    pub fn observer_opinion(&self, observer: AgentId) -> Option<&OpinionState> {
         let mut opinions = self.all.iter().zip(self.regions.iter());
         let ((_, opinion), region) = opinions.find(|((agent, _), _)| **agent == observer)?;
         region.is_some().then_some(opinion)

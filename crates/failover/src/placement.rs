@@ -207,28 +207,29 @@ impl Guidance {
     /// Returns `true` if the placement or an evacuation drains this pool.
     pub fn drains(&self, pool: &PoolName) -> bool {
         self.placement.as_ref().is_some_and(|placed| placed.layout.drained.contains(pool))
-            || self.evacuation_of(pool).is_some()
+            || self.pool_evacuation(pool).is_some()
     }
 
     /// Returns `true` if an evacuation drains this pool.
     pub fn evacuates(&self, pool: &PoolName) -> bool {
         let is_placed_by_evacuation = self.placement.iter().all(|it| it.plan.as_str() == EVACUATE);
-        self.evacuation_of(pool).is_some() || self.drains(pool) && is_placed_by_evacuation
+        self.pool_evacuation(pool).is_some() || self.drains(pool) && is_placed_by_evacuation
     }
 
     /// Returns the records by which evacuations drain pools.
     pub fn evacuations(&self) -> impl Iterator<Item = &Intent> {
-        let drains = self.intents.iter().filter(|record| record.applies(IntentEffect::Avoid));
+        let drains =
+            self.intents.iter().filter(|record| record.has_active_effect(IntentEffect::Avoid));
         drains.filter(|record| matches!(record.owner, IntentOwner::Evacuation(_)))
     }
 
     /// Returns the record by which an evacuation drains this pool.
-    pub fn evacuation_of(&self, pool: &PoolName) -> Option<&Intent> {
+    pub fn pool_evacuation(&self, pool: &PoolName) -> Option<&Intent> {
         self.evacuations().find(|record| record.selector.covers_pool(pool))
     }
 
     /// Returns `true` if a plan or an evacuation steers the service.
-    pub fn is_placed(&self) -> bool {
+    pub fn has_plan_or_evacuation(&self) -> bool {
         self.placement.is_some() || self.evacuations().next().is_some()
     }
 

@@ -21,7 +21,7 @@ pub struct Voter {
     pub is_leader: bool,
     /// The time since its last acknowledgement. The leader itself has one only while its disk hangs.
     pub acknowledged_ago: Option<Duration>,
-    /// See [`reports_missing`].
+    /// See [`are_reports_missing`].
     pub reports_missing: bool,
 }
 
@@ -33,7 +33,7 @@ impl Voter {
 }
 
 /// Returns `true` if an agent runs probes, but the group does not receive its reports.
-pub fn reports_missing(agent: &Agent) -> bool {
+pub fn are_reports_missing(agent: &Agent) -> bool {
     agent.observer && agent.heard.is_none()
 }
 

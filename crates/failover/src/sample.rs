@@ -78,7 +78,7 @@ pub enum FailureKind {
 impl FailureKind {
     /// Returns the kind without a database's diagnosis, as cluster versions before 19 know it.
     #[must_use]
-    pub fn undiagnosed(self) -> Self {
+    pub fn without_diagnosis(self) -> Self {
         match self {
             Self::AwaitsStandby | Self::Overloaded | Self::Unwritable => Self::Status,
             other => other,

@@ -236,7 +236,7 @@ impl Sampler {
     /// Records that a probe was still unanswered when a later one of its round passed.
     ///
     /// It counts towards the failure ratio, but not towards `fall`.
-    pub fn record_overtaken(&mut self) {
+    pub fn record_overtaken_probe(&mut self) {
         self.failure_ratio.record_failure();
     }
 
@@ -332,7 +332,7 @@ impl Sampler {
         let has_recovered = self.state == ObserverState::Up && self.latest[0].get() <= soonest / 2;
         let usual = if has_recovered { soonest } else { usual };
         if failures > 0 {
-            return alone.joined_after_failure(soonest, usual, confirm, lacking);
+            return alone.overlapping_after_failure(soonest, usual, confirm, lacking);
         }
         alone.joined(usual, confirm, lacking).hinting(!self.is_bursting())
     }

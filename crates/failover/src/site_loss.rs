@@ -56,7 +56,7 @@ impl SiteLoss {
     }
 
     /// Returns `true` if `panic_percent` would keep dead endpoints in answers indefinitely.
-    pub fn panics(&self, settings: &Settings) -> bool {
+    pub fn exceeds_panic_threshold(&self, settings: &Settings) -> bool {
         !settings.exempt_outages
             && self.removals > 0
             && self.endpoints >= MIN_PANIC_ENDPOINTS
@@ -82,8 +82,11 @@ mod tests {
         {
             let loss = SiteLoss { failovers, removals, down: failovers + removals, endpoints: 200 };
             assert_eq!(loss.wait(&limits).as_secs(), minutes * 60, "{loss:?}");
-            assert_eq!(loss.panics(&limits), panics, "{loss:?}");
-            assert!(loss.wait(&exempt).is_zero() && !loss.panics(&exempt), "{loss:?}");
+            assert_eq!(loss.exceeds_panic_threshold(&limits), panics, "{loss:?}");
+            assert!(
+                loss.wait(&exempt).is_zero() && !loss.exceeds_panic_threshold(&exempt),
+                "{loss:?}"
+            );
         }
     }
 }

@@ -130,7 +130,7 @@ impl Writer {
     }
 
     /// Returns the failover that replaced another endpoint for this symptom.
-    pub fn failover_for(&self, symptom: Symptom) -> Option<&LastFailover> {
+    pub fn last_failover_for_symptom(&self, symptom: Symptom) -> Option<&LastFailover> {
         let last = self.last_failover.as_ref();
         last.filter(|last| last.symptom == symptom && last.from != self.endpoint.endpoint)
     }
@@ -139,9 +139,9 @@ impl Writer {
     pub fn describe_diagnosis(&self) -> Option<String> {
         let diagnosis = self.diagnosis?;
         let rule = diagnosis.fault.rule();
-        let last = self.failover_for(diagnosis.symptom);
+        let last = self.last_failover_for_symptom(diagnosis.symptom);
         let last = last.filter(|_| diagnosis.fault == WriterFault::Recurring);
-        let until = last.map(|last| format!(" until {}", last.holds_until(&diagnosis)));
+        let until = last.map(|last| format!(" until {}", last.hold_end_time(&diagnosis)));
         let until = until.unwrap_or_default();
         let name = &self.endpoint.endpoint;
         Some(format!("{name} {} (action: {}{until})", rule.symptom, rule.remedy.label()))

@@ -65,7 +65,7 @@ impl Scope {
         }
     }
 
-    pub(crate) fn set_targets(&self, targets: usize) {
+    pub(crate) fn set_target_count(&self, targets: usize) {
         self.targets.store(targets, Ordering::Relaxed);
     }
 
@@ -75,7 +75,7 @@ impl Scope {
     }
 
     /// Returns a namespace's share of the limit; `None` while it is the only one.
-    fn share(&self, tenant: Tenant) -> Option<Arc<ConcurrencyLimit>> {
+    fn namespace_limit(&self, tenant: Tenant) -> Option<Arc<ConcurrencyLimit>> {
         let mut shares = self.shares.lock();
         if shares.is_empty() && *self.first_tenant.get_or_init(|| tenant) == tenant {
             return None;
@@ -125,7 +125,7 @@ impl<'a> Limits<'a> {
         sockets: &'a ConcurrencyLimit,
         sockets_per_probe: u32,
     ) -> Self {
-        let scopes = scopes.map(|scope| (scope, scope.share(tenant)));
+        let scopes = scopes.map(|scope| (scope, scope.namespace_limit(tenant)));
         Self { scopes, sockets, sockets_per_probe }
     }
 

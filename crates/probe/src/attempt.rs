@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::admission::{Limits, Scope, Tenant};
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_of};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_for_interval};
 use crate::cpu_starvation::Pace;
 use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
@@ -108,7 +108,7 @@ impl Attempt {
             let sample = abstained(AbstentionKind::Late, OVERLOADED);
             self.means.meters.started(self.due.elapsed());
             self.means.meters.finished(self.spec.check.kind.label(), &sample);
-            return self.done(vec![(sample, self.start())], Instant::now());
+            return self.build_result(vec![(sample, self.start())], Instant::now());
         }
         let at_host = self.host.turn(self.pacing, self.due).await;
         let at_agent = self.means.agent.turn(self.pacing, self.due).await;
@@ -127,7 +127,7 @@ impl Attempt {
         };
         let start = self.start();
         if full.is_some() && self.is_removed() {
-            return self.done(Vec::new(), start.at);
+            return self.build_result(Vec::new(), start.at);
         }
         let lateness = start.at - self.due;
         self.means.meters.started(lateness);
@@ -137,7 +137,8 @@ impl Attempt {
 
     /// Keeps its position in the queue however long it takes, so every target gets its turn.
     async fn wait_for_slots<'a>(&self, limits: &'a Limits<'_>, full: ProbeLimit) -> Permits<'a> {
-        let mut acquired = pin!(limits.acquire(self.lane, queue_of(self.spec.check.interval)));
+        let mut acquired =
+            pin!(limits.acquire(self.lane, queue_for_interval(self.spec.check.interval)));
         if let Ok(permits) = timeout_at(self.expires, &mut acquired).await {
             return permits;
         }
@@ -162,12 +163,12 @@ impl Attempt {
                 (place, sample, start) = next_of(&mut open) => {
                     let was_overtaken = place > 0 && sample.finding == Finding::Pass;
                     if let Some(samples) = round.end(place, sample, start) {
-                        return Done { was_overdue, was_overtaken, ..self.done(samples, last_start) };
+                        return Done { was_overdue, was_overtaken, ..self.build_result(samples, last_start) };
                     }
                 }
                 () = fairly_at(overdue) => {
                     overdue = None;
-                    if self.backs_off() {
+                    if self.should_back_off() {
                         continue;
                     }
                     was_overdue = true;
@@ -177,7 +178,7 @@ impl Attempt {
                     }
                 }
                 () = at(joins) => {
-                    let is_wanted = !self.is_removed() && !self.backs_off();
+                    let is_wanted = !self.is_removed() && !self.should_back_off();
                     let Some(permits) = limits.try_acquire_spare().filter(|_| is_wanted) else {
                         round.skip();
                         continue;
@@ -192,7 +193,7 @@ impl Attempt {
         }
     }
 
-    fn done(&self, samples: Vec<(Sample, Start)>, last_start: Instant) -> Done {
+    fn build_result(&self, samples: Vec<(Sample, Start)>, last_start: Instant) -> Done {
         Done {
             id: self.id,
             samples,
@@ -205,7 +206,7 @@ impl Attempt {
     }
 
     /// Returns `true` if congestion explains a late answer, so that further probes would add to it.
-    fn backs_off(&self) -> bool {
+    fn should_back_off(&self) -> bool {
         !self.is_failing
             && (self.host.congestion.is_congested() || self.means.agent.congestion.is_congested())
     }

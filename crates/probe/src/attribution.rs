@@ -6,10 +6,10 @@
 //! | cause | result |
 //! |---|---|
 //! | [`failed`] | failure |
-//! | [`misconfigured`], [`limit_exceeded`], [`dependency_failed`] | abstention |
+//! | [`misconfigured`], [`limit_exceeded_error`], [`dependency_failed`] | abstention |
 //! | this host: [`abstained`], [`Spent::fault`] | abstention |
 //!
-//! An abstention must not hide evidence: see [`combine`] and [`needs_connection_test`].
+//! An abstention must not hide evidence: see [`combine_conditions`] and [`needs_connection_test`].
 
 use std::time::Duration;
 
@@ -91,7 +91,7 @@ pub(crate) fn misconfigured(detail: impl Into<String>) -> Stop {
 }
 
 /// A response that may be correct, but is more than the check can read.
-pub(crate) fn limit_exceeded(detail: impl Into<String>) -> Stop {
+pub(crate) fn limit_exceeded_error(detail: impl Into<String>) -> Stop {
     abstained(AbstentionKind::Invalid, detail)
 }
 
@@ -114,7 +114,7 @@ pub(crate) fn abstain_on_rejected_certificate(
 }
 
 /// Combines conditions that must all hold: the first failure, or else the first abstention.
-pub(crate) fn combine(first: Step, second: Step) -> Step {
+pub(crate) fn combine_conditions(first: Step, second: Step) -> Step {
     match (first, second) {
         (Ok(()), second) | (Err(Stop::Abstain(_)), second @ Err(Stop::Fail(_))) => second,
         (first, _) => first,
@@ -132,7 +132,7 @@ pub(crate) fn needs_connection_test(kind: &CheckKind, why: &Abstention) -> bool 
 /// Returns the finding of a probe that could only test the connection.
 ///
 /// It is never a pass: traffic must not return to an endpoint merely because its port is open.
-pub(crate) fn after_connection_test(why: Abstention, test: Finding) -> Finding {
+pub(crate) fn connection_test_finding(why: Abstention, test: Finding) -> Finding {
     match test {
         Finding::Fail(failure) if failure.phase <= Phase::Tls => Finding::Fail(failure),
         _ => Finding::Abstain(why),

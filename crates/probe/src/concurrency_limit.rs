@@ -23,7 +23,7 @@ pub(crate) enum Lane {
 
 impl Lane {
     /// Returns how many of a limit's slots this lane and the slower ones may use together.
-    pub(crate) fn share_of(self, size: usize) -> usize {
+    pub(crate) fn slot_quota(self, size: usize) -> usize {
         match self {
             Self::Quick => size,
             Self::Slow => size - size / 8,
@@ -38,7 +38,7 @@ const QUEUE_BOUNDS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs
 pub(crate) const QUEUES: usize = QUEUE_BOUNDS.len() + 1;
 
 /// Returns the queue in which the probes of a check with this interval wait.
-pub(crate) fn queue_of(interval: Duration) -> usize {
+pub(crate) fn queue_for_interval(interval: Duration) -> usize {
     QUEUE_BOUNDS.partition_point(|bound| *bound <= interval)
 }
 
@@ -61,7 +61,7 @@ impl ConcurrencyLimit {
         let lanes = [Lane::Quick, Lane::Slow, Lane::Hanging];
         Self {
             size,
-            lanes: lanes.map(|lane| Semaphore::new(lane.share_of(size))),
+            lanes: lanes.map(|lane| Semaphore::new(lane.slot_quota(size))),
             queues: OnceLock::new(),
         }
     }

@@ -45,7 +45,7 @@ impl ProbeContext<'_> {
         self.trace.enter(Phase::Resolve);
         let (host, port) = self.spec.destination(host, port);
         let family = FamilyChoice::new(self.spec.check.address_family);
-        let family = family.filter(|_| !self.trace.is_at_dependency());
+        let family = family.filter(|_| !self.trace.is_contacting_dependency());
         let mut permitted = match host {
             Address::Ip(ip) => vec![SocketAddr::new(*ip, port)],
             Address::Name(name) => {
@@ -78,10 +78,10 @@ impl ProbeContext<'_> {
 
     /// Returns the addresses of a name, at least one, and only those of a required family.
     async fn look_up(&mut self, name: &DnsName, family: Option<FamilyChoice>) -> Step<Vec<IpAddr>> {
-        let is_endpoint = !self.trace.is_at_dependency();
+        let is_endpoint = !self.trace.is_contacting_dependency();
         let found = match self.found.take_if(|(known, _)| is_endpoint && *known == name) {
             Some((_, found)) => found,
-            None => self.net.names.addresses_for(name, self.spec.timeout, family).await,
+            None => self.net.names.addresses_for_family(name, self.spec.timeout, family).await,
         };
         let mut found = found.map_err(|missing| match missing {
             Missing::Nothing => no_address(name),

@@ -10,7 +10,7 @@ use holdfast_failover::recovery_time::{ProbeDelay, ProbeLimit};
 use holdfast_types::spec::{Address, Check, CheckKind, Service};
 
 use crate::admission::{AGENT_BURST, HOST_BURST, Tenant, namespace_share};
-use crate::concurrency_limit::{Lane, QUEUES, queue_of};
+use crate::concurrency_limit::{Lane, QUEUES, queue_for_interval};
 use crate::descriptors::{Descriptors, sockets_per_probe};
 use crate::pacer::Pacing;
 use crate::scheduler::SchedulerConfig;
@@ -42,7 +42,7 @@ struct Load {
 impl Load {
     fn add(&mut self, tenant: Tenant, check: &Check, slots: usize) {
         self.slots += slots;
-        self.uses_queue[queue_of(check.interval)] = true;
+        self.uses_queue[queue_for_interval(check.interval)] = true;
         self.longest_timeout = self.longest_timeout.max(check.timeout);
         self.is_shared |= *self.first_tenant.get_or_insert(tenant) != tenant;
     }
@@ -50,7 +50,7 @@ impl Load {
     /// Returns how often the slots turn over before a waiting probe starts; 0 if none waits.
     fn slot_cycles_before_start(&self, size: usize, taken: usize) -> u32 {
         let size = if self.is_shared { namespace_share(size) } else { size };
-        let usable = Lane::Slow.share_of(size).saturating_sub(taken).max(1);
+        let usable = Lane::Slow.slot_quota(size).saturating_sub(taken).max(1);
         if self.slots * MAX_PROBES_PER_ROUND <= usable {
             return 0;
         }
@@ -91,11 +91,11 @@ impl ProbeDemand {
     /// Returns the longest delay of a round of any check that decides a service's health.
     pub fn delay(&self, service: &Service) -> ProbeDelay {
         let required = targets(service).filter(|(check, _)| check.is_required());
-        let delays = required.map(|(check, address)| self.delay_at(check, &address));
+        let delays = required.map(|(check, address)| self.target_delay(check, &address));
         delays.max_by_key(|delay| delay.per_round).unwrap_or_default()
     }
 
-    fn delay_at(&self, check: &Check, address: &Address) -> ProbeDelay {
+    fn target_delay(&self, check: &Check, address: &Address) -> ProbeDelay {
         let host = self.hosts.get(address).copied().unwrap_or_default();
         let is_paced = host.slots > HOST_BURST || self.targets.slots > AGENT_BURST;
         let pacing = if is_paced { Pacing::regular(check.interval).period } else { Duration::ZERO };
@@ -103,7 +103,7 @@ impl ProbeDemand {
         let kept = self.kept_connections.min(self.descriptors.spares());
         let of_host = host.slot_cycles_before_start(self.config.per_host, 0);
         let of_agent = self.targets.slot_cycles_before_start(self.config.max_concurrency, 0);
-        let of_files = self.sockets.slot_cycles_before_start(self.descriptors.sockets(), kept);
+        let of_files = self.sockets.slot_cycles_before_start(self.descriptors.max_sockets(), kept);
         let of_all = of_agent.max(of_files);
         let limit = match of_host.max(of_all) {
             0 => return ProbeDelay { per_round: pacing, limit: None },

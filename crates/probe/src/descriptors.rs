@@ -18,7 +18,7 @@ const FEW: usize = 8192;
 
 /// The descriptors that all probes and kept connections of this process share.
 pub(crate) static SOCKETS: LazyLock<Arc<ConcurrencyLimit>> =
-    LazyLock::new(|| Arc::new(ConcurrencyLimit::new(Descriptors::of_process().sockets())));
+    LazyLock::new(|| Arc::new(ConcurrencyLimit::new(Descriptors::of_process().max_sockets())));
 
 /// Returns the most sockets of one probe. The addresses of a host name are tried side by side.
 pub(crate) fn sockets_per_probe(address: &Address) -> u32 {
@@ -45,7 +45,7 @@ impl Descriptors {
     }
 
     /// Returns the most sockets of probes and kept connections together. One probe always fits.
-    pub(crate) fn sockets(self) -> usize {
+    pub(crate) fn max_sockets(self) -> usize {
         let share = if self.0 < FEW { self.0 / 8 * 5 } else { self.0 / 4 * 3 };
         share.max(2 * MAX_ADDRESSES)
     }
@@ -59,9 +59,9 @@ mod tests {
     #[test]
     fn kept_connections_leave_descriptors_to_probes_and_both_to_the_rest_of_the_agent() {
         for limit in [64, 256, 1024, FEW - 1, FEW, 65_536, usize::MAX] {
-            let sockets = Descriptors(limit).sockets();
+            let sockets = Descriptors(limit).max_sockets();
             assert!(sockets <= limit - limit / 4, "{sockets} of {limit}");
-            assert!(Lane::Slow.share_of(sockets) - Descriptors(limit).spares() >= limit / 8);
+            assert!(Lane::Slow.slot_quota(sockets) - Descriptors(limit).spares() >= limit / 8);
         }
     }
 }

@@ -12,7 +12,7 @@ use holdfast_failover::sample::{AbstentionKind, FailureKind, Phase};
 use holdfast_types::spec::{DialogueAction, DialogueStep};
 use regex::bytes::Regex;
 
-use crate::attribution::{Step, Stop, abstained, failed, limit_exceeded};
+use crate::attribution::{Step, Stop, abstained, failed, limit_exceeded_error};
 use crate::expect::{Patterns, excerpt};
 use crate::setting_error::SettingError;
 use crate::trace::Trace;
@@ -147,7 +147,7 @@ impl<'a> Dialogue<'a> {
                 let why = format!(
                     "the data exceeds {READ_LIMIT} bytes after capture groups are substituted"
                 );
-                return Err(self.over_limit(&why));
+                return Err(self.size_limit_error(&why));
             }
         }
         Ok(filled)
@@ -217,7 +217,7 @@ impl<'a> Dialogue<'a> {
         let end = self.unread.iter().position(|byte| *byte == b'\n');
         if end.unwrap_or(self.unread.len()) > LINE_LIMIT {
             let why = format!("a line has more than {LINE_LIMIT} bytes");
-            return Err(self.over_limit(&why));
+            return Err(self.size_limit_error(&why));
         }
         Ok(end.map(|end| {
             let mut line: Vec<u8> = self.unread.drain(..=end).collect();
@@ -269,14 +269,14 @@ impl<'a> Dialogue<'a> {
         self.received += more.len();
         if self.received > READ_LIMIT {
             let why = format!("the peer sent more than {READ_LIMIT} bytes");
-            return Err(self.over_limit(&why));
+            return Err(self.size_limit_error(&why));
         }
         self.unread.extend_from_slice(more);
         Ok(())
     }
 
-    fn over_limit(&self, why: &str) -> Stop {
-        limit_exceeded(format!("step {}: {why}", self.step))
+    fn size_limit_error(&self, why: &str) -> Stop {
+        limit_exceeded_error(format!("step {}: {why}", self.step))
     }
 
     fn failure(&self, phase: Phase, kind: FailureKind, why: &str) -> Stop {

@@ -7,23 +7,23 @@ use flate2::read::{DeflateDecoder, GzDecoder, MultiGzDecoder, ZlibDecoder};
 use holdfast_failover::sample::{FailureKind, Phase};
 use hyper::header::CONTENT_ENCODING;
 
-use crate::attribution::{Step, failed, limit_exceeded};
+use crate::attribution::{Step, failed, limit_exceeded_error};
 use crate::exchange::Answer;
 
 const IDENTITY_ENCODING_ADVICE: &str = "send the header Accept-Encoding: identity";
 
 /// A body without its content encodings.
-pub(crate) struct Decoded<'a> {
+pub(crate) struct DecodedBody<'a> {
     pub(crate) bytes: Cow<'a, [u8]>,
     /// `true` if the bytes are only the beginning of the body.
     pub(crate) is_truncated: bool,
 }
 
 /// Removes the encodings of a body, the last one first, and returns at most `limit` bytes.
-pub(crate) fn decoded(answer: &Answer, limit: usize) -> Step<Decoded<'_>> {
+pub(crate) fn decoded(answer: &Answer, limit: usize) -> Step<DecodedBody<'_>> {
     let values = answer.headers.get_all(CONTENT_ENCODING).iter();
     let names = values.filter_map(|value| value.to_str().ok()).flat_map(|value| value.split(','));
-    let mut body = Decoded {
+    let mut body = DecodedBody {
         bytes: Cow::Borrowed(&answer.body[..limit.min(answer.body.len())]),
         is_truncated: answer.cut || answer.body.len() > limit,
     };
@@ -39,7 +39,7 @@ pub(crate) fn decoded(answer: &Answer, limit: usize) -> Step<Decoded<'_>> {
             "deflate" => read(&mut ZlibDecoder::new(bytes), body.is_truncated, limit)
                 .or_else(|_| read(&mut DeflateDecoder::new(bytes), body.is_truncated, limit)),
             "br" | "zstd" | "compress" | "x-compress" | "dcb" | "dcz" | "aes128gcm" | "exi" => {
-                return Err(limit_exceeded(format!(
+                return Err(limit_exceeded_error(format!(
                     "a check cannot decode {name}; {IDENTITY_ENCODING_ADVICE}"
                 )));
             }
@@ -56,7 +56,7 @@ pub(crate) fn decoded(answer: &Answer, limit: usize) -> Step<Decoded<'_>> {
 }
 
 /// Reads at most `limit` bytes. The early end of a truncated input is no error.
-fn read(from: &mut dyn Read, is_truncated: bool, limit: usize) -> io::Result<Decoded<'static>> {
+fn read(from: &mut dyn Read, is_truncated: bool, limit: usize) -> io::Result<DecodedBody<'static>> {
     let mut plain = Vec::new();
     let ended = Read::take(from, limit as u64 + 1).read_to_end(&mut plain);
     if !is_truncated || plain.is_empty() {
@@ -64,7 +64,7 @@ fn read(from: &mut dyn Read, is_truncated: bool, limit: usize) -> io::Result<Dec
     }
     let is_truncated = is_truncated || plain.len() > limit;
     plain.truncate(limit);
-    Ok(Decoded { bytes: Cow::Owned(plain), is_truncated })
+    Ok(DecodedBody { bytes: Cow::Owned(plain), is_truncated })
 }
 
 #[cfg(test)]

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::JoinSet;
 
-use crate::attribution::{Step, Stop, failed, limit_exceeded};
+use crate::attribution::{Step, Stop, failed, limit_exceeded_error};
 use crate::connect::broken;
 use crate::tls::alert_recorder::AlertRecorder;
 use crate::trace::{Awaited, Trace};
@@ -217,7 +217,7 @@ impl BodyReader {
     }
 
     /// Returns the bytes that the connection may buffer while the body is not being read.
-    pub(crate) fn read_ahead(&self) -> usize {
+    pub(crate) fn read_ahead_bytes(&self) -> usize {
         let most = if self.is_http2 { u64::from(HTTP2_WINDOW) } else { HEAD_LIMIT as u64 };
         self.incoming.size_hint().upper().map_or(most, |left| left.min(most)) as usize
     }
@@ -245,7 +245,7 @@ fn spoken(phase: Phase, error: &hyper::Error) -> Stop {
         return broken(phase, io);
     }
     if error.is_parse_too_large() {
-        return limit_exceeded(HEAD_TOO_LARGE);
+        return limit_exceeded_error(HEAD_TOO_LARGE);
     }
     if error.is_incomplete_message() || error.is_closed() || error.is_canceled() {
         return failed(

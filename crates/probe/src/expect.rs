@@ -23,10 +23,10 @@ const EXCERPT: usize = 60;
 
 /// Compiled regular expressions.
 #[derive(Debug, Default)]
-pub(crate) struct Patterns(Mutex<Cache>);
+pub(crate) struct Patterns(Mutex<PatternCache>);
 
 #[derive(Debug, Default)]
-struct Cache {
+struct PatternCache {
     patterns: BTreeMap<String, Arc<Regex>>,
     weight: usize,
 }
@@ -56,7 +56,7 @@ impl Patterns {
         let regex = Arc::new(regex);
         let mut cache = lock();
         if cache.weight + weight > MAX_CACHE_WEIGHT {
-            *cache = Cache::default();
+            *cache = PatternCache::default();
         }
         if cache.patterns.insert(pattern.to_owned(), Arc::clone(&regex)).is_none() {
             cache.weight += weight;
@@ -111,7 +111,7 @@ fn status_detail(code: u16, expected: &str) -> String {
 }
 
 /// Returns the HTTP status code in the detail of a failed probe, which is stored as text.
-pub fn unexpected_status(detail: &str) -> Option<u16> {
+pub fn parse_unexpected_status(detail: &str) -> Option<u16> {
     let (code, _) = detail.strip_prefix("status ")?.split_once(", expected ")?;
     code.parse().ok().filter(|code| (100..1000).contains(code))
 }
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn the_status_code_is_read_back_from_its_detail() {
-        assert_eq!(unexpected_status(&status_detail(503, "200-299")), Some(503));
-        assert_eq!(unexpected_status("status 12345, expected 200"), None);
+        assert_eq!(parse_unexpected_status(&status_detail(503, "200-299")), Some(503));
+        assert_eq!(parse_unexpected_status("status 12345, expected 200"), None);
     }
 }

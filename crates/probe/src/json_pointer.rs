@@ -7,7 +7,7 @@ use std::fmt;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-use crate::attribution::{Step, limit_exceeded};
+use crate::attribution::{Step, limit_exceeded_error};
 
 /// Most elements and members of a whole value, at all depths.
 const MAX_NESTED: usize = 50_000;
@@ -30,11 +30,11 @@ pub(crate) fn find(
 ) -> Step<serde_json::Result<Option<Value>>> {
     let limit = if detail == Detail::Whole { MAX_NESTED } else { MAX_OUTLINE_ELEMENTS };
     let room = Cell::new(limit);
-    let search = Search { pointer, detail, room: &room };
+    let search = PointerSearch { pointer, detail, room: &room };
     let mut parser = serde_json::Deserializer::from_slice(document);
     match search.deserialize(&mut parser) {
         // The search accepts every type, so only the limit causes such an error.
-        Err(error) if error.is_data() => Err(limit_exceeded(format!(
+        Err(error) if error.is_data() => Err(limit_exceeded_error(format!(
             "the JSON at {pointer:?} has more than {limit} values; check a smaller part"
         ))),
         found => Ok(found.and_then(|value| parser.end().map(|()| value))),
@@ -42,7 +42,7 @@ pub(crate) fn find(
 }
 
 #[derive(Clone, Copy)]
-struct Search<'a> {
+struct PointerSearch<'a> {
     /// The rest of the pointer, relative to the value that is parsed next.
     pointer: &'a str,
     detail: Detail,
@@ -50,7 +50,7 @@ struct Search<'a> {
     room: &'a Cell<usize>,
 }
 
-impl Search<'_> {
+impl PointerSearch<'_> {
     /// Returns the search for each element or member of the value that was found.
     fn child(self) -> Self {
         // A pointer without a leading slash finds nothing.
@@ -71,7 +71,7 @@ impl Search<'_> {
     }
 }
 
-impl<'de> DeserializeSeed<'de> for Search<'_> {
+impl<'de> DeserializeSeed<'de> for PointerSearch<'_> {
     type Value = Option<Value>;
 
     fn deserialize<D: Deserializer<'de>>(self, parser: D) -> Result<Option<Value>, D::Error> {
@@ -79,7 +79,7 @@ impl<'de> DeserializeSeed<'de> for Search<'_> {
     }
 }
 
-impl<'de> Visitor<'de> for Search<'_> {
+impl<'de> Visitor<'de> for PointerSearch<'_> {
     type Value = Option<Value>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

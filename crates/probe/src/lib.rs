@@ -71,7 +71,7 @@ mod validate;
 
 pub use demand::ProbeDemand;
 pub use digest::Digest;
-pub use expect::unexpected_status;
+pub use expect::parse_unexpected_status;
 pub use identity::ProbeIdentity;
 pub use kind::command::{ProbeCommand, ProbeCommands};
 pub use metrics::describe as describe_metrics;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::address_family::FamilyChoice;
 use crate::attribution::{
-    ProbeTiming, Step, Stop, abstain_on_rejected_certificate, after_connection_test,
+    ProbeTiming, Step, Stop, abstain_on_rejected_certificate, connection_test_finding,
     needs_connection_test,
 };
 use crate::baseline::Baselines;
@@ -35,7 +35,7 @@ use crate::kind::database::Progress;
 use crate::kind::domain::Documents;
 use crate::kind::http::{BodyBudget, Tokens, test_proxy};
 use crate::kind::transaction::Cleanups;
-use crate::kind::{self, Depth};
+use crate::kind::{self, ProbeDepth};
 use crate::names::{Missing, Names};
 use crate::policy::AddressPolicy;
 use crate::shared_check::SharedCheck;
@@ -203,7 +203,7 @@ impl NetProber {
         Self { tests_writes: Arc::default(), ..self }
     }
 
-    pub(crate) fn tests_writes(&self) -> bool {
+    pub(crate) fn are_write_tests_enabled(&self) -> bool {
         self.tests_writes.load(Ordering::Relaxed)
     }
 
@@ -244,7 +244,7 @@ impl NetProber {
 
     async fn run(&self, spec: &ProbeSpec, verbose: bool) -> ProbeReport {
         let mut trace = Trace::new(verbose);
-        let finding = match self.attempt(spec, &mut trace, Depth::Full).await {
+        let finding = match self.attempt(spec, &mut trace, ProbeDepth::Full).await {
             Finding::Abstain(why)
                 if !trace.has_connected && needs_connection_test(&spec.check.kind, &why) =>
             {
@@ -260,12 +260,15 @@ impl NetProber {
     }
 
     /// Runs a check, or its connection test, under a deadline of its own.
-    async fn attempt(&self, spec: &ProbeSpec, trace: &mut Trace, depth: Depth) -> Finding {
+    async fn attempt(&self, spec: &ProbeSpec, trace: &mut Trace, depth: ProbeDepth) -> Finding {
         let found = match spec.endpoint.probed().0 {
             Address::Ip(_) => None,
             Address::Name(name) => {
                 let family = FamilyChoice::new(spec.check.address_family);
-                Some((name, Box::pin(self.names.addresses_for(name, spec.timeout, family)).await))
+                Some((
+                    name,
+                    Box::pin(self.names.addresses_for_family(name, spec.timeout, family)).await,
+                ))
             }
         };
         let answered = match spec.endpoint.probe.as_ref().and(spec.endpoint.address.host_name()) {
@@ -284,7 +287,9 @@ impl NetProber {
             abstain_on_rejected_certificate(stop, &spec.check.kind, trace.has_client_certificate)
         });
         let outcome = trace.conclude(outcome).and_then(|()| match spec.check.latency_factor {
-            Some(factor) if depth == Depth::Full => self.baselines.check(trace, spec, factor, wall),
+            Some(factor) if depth == ProbeDepth::Full => {
+                self.baselines.check(trace, spec, factor, wall)
+            }
             _ => Ok(()),
         });
         let spent = ProbeTiming {
@@ -369,9 +374,9 @@ impl Prober for NetProber {
     ) -> BoxFuture<'a, Sample> {
         Box::pin(async move {
             let mut trace = Trace::new(false);
-            let test = self.attempt(spec, &mut trace, Depth::ConnectionTest).await;
+            let test = self.attempt(spec, &mut trace, ProbeDepth::ConnectionTest).await;
             Sample {
-                finding: after_connection_test(why, test),
+                finding: connection_test_finding(why, test),
                 latency: trace.elapsed(),
                 role: None,
             }

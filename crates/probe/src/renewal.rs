@@ -18,14 +18,17 @@ const LARGE_SERVICE: usize = 16;
 
 /// The endpoints whose targets are added, updated or removed.
 #[derive(Debug)]
-pub(crate) enum Renewal<'a> {
+pub(crate) enum RenewalScope<'a> {
     All,
     Only(BTreeSet<&'a EndpointName>),
 }
 
-impl<'a> Renewal<'a> {
+impl<'a> RenewalScope<'a> {
     pub(crate) fn between(old: &'a ServiceStatus, new: &'a ServiceStatus) -> Self {
-        if !is_large(&old.spec) || !is_large(&new.spec) || affects_all_targets(old, new) {
+        if !is_large_service(&old.spec)
+            || !is_large_service(&new.spec)
+            || affects_all_targets(old, new)
+        {
             return Self::All;
         }
         let declarations = [old, new]
@@ -53,7 +56,7 @@ pub(crate) struct CheckCopies(BTreeMap<ServiceId, Vec<SharedCheck>>);
 impl CheckCopies {
     /// Returns the checks for the targets of a service's latest declaration.
     pub(crate) fn update(&mut self, service: &Arc<Service>) -> Vec<SharedCheck> {
-        if !is_large(service) {
+        if !is_large_service(service) {
             self.remove(&service.id);
             return SharedCheck::all_of(service).collect();
         }
@@ -69,7 +72,7 @@ impl CheckCopies {
     }
 }
 
-fn is_large(service: &Service) -> bool {
+fn is_large_service(service: &Service) -> bool {
     service.pools.iter().map(|pool| pool.endpoints.len()).sum::<usize>() >= LARGE_SERVICE
 }
 

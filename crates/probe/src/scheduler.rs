@@ -209,7 +209,7 @@ impl Scheduler {
     /// Gives the scheduler its own limit of open files, instead of sharing that of the process.
     #[must_use]
     pub fn with_open_files(mut self, limit: usize) -> Self {
-        self.sockets = Arc::new(ConcurrencyLimit::new(Descriptors(limit).sockets()));
+        self.sockets = Arc::new(ConcurrencyLimit::new(Descriptors(limit).max_sockets()));
         self
     }
 
@@ -269,7 +269,7 @@ impl Scheduler {
                     biased;
                     () = cancel.cancelled() => break,
                     // Before the end of the same round.
-                    Some((id, limit)) = expiries.recv() => self.expire(id, limit),
+                    Some((id, limit)) = expiries.recv() => self.expire_results(id, limit),
                     // Panics are caught inside; a task is cancelled only when the scheduler ends.
                     Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
                     ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
@@ -297,7 +297,7 @@ impl Scheduler {
         }
     }
 
-    fn add_to_host(&mut self, id: SlotId) {
+    fn add_target_to_host(&mut self, id: SlotId) {
         let Some(slot) = self.board.slot_mut(id) else { return };
         let new = || Arc::new(Scope::new(ProbeLimit::PerHost, self.config.per_host, HOST_BURST));
         let host = self.hosts.entry(slot.spec.endpoint.probed().0.clone()).or_insert_with(new);
@@ -322,7 +322,7 @@ impl Scheduler {
         for change in changes {
             match change {
                 Change::Added(id) => {
-                    self.add_to_host(id);
+                    self.add_target_to_host(id);
                     self.board.requeue(id, |slot| slot.share_first_probe(&*self.prober, base));
                 }
                 Change::Retuned(id) => self.publish(id),
@@ -342,7 +342,7 @@ impl Scheduler {
     fn start_due(&mut self, means: &Arc<AttemptContext>) {
         let (now, mut begun, mut light) = (Instant::now(), 0, Vec::new());
         let (targets, _) = self.board.counts();
-        means.agent.set_targets(targets);
+        means.agent.set_target_count(targets);
         let mut starting = StartingRounds::default();
         while let Some((id, slot)) = self.board.take_due(now) {
             drop(slot.watch.take());
@@ -356,7 +356,7 @@ impl Scheduler {
                 spec: slot.spec.clone(),
                 plan: slot.plan(),
                 due: slot.due,
-                expires: slot.expires(),
+                expires: slot.result_expiry_time(),
                 pacing: slot.pacing(),
                 tenant: slot.tenant,
                 lane: slot.lane,
@@ -407,7 +407,7 @@ impl Scheduler {
     }
 
     /// Withdraws the results of the targets whose round has waited too long at a limit.
-    fn expire(&mut self, runner: SlotId, limit: ProbeLimit) {
+    fn expire_results(&mut self, runner: SlotId, limit: ProbeLimit) {
         self.warn_of_limit(limit);
         let sharers = self.sharers.get(&runner).into_iter().flatten().copied();
         for id in std::iter::once(runner).chain(sharers) {

@@ -212,7 +212,7 @@ impl Slot {
     }
 
     /// Returns when its result is too old, if the round that is due has not started by then.
-    pub(crate) fn expires(&self) -> Instant {
+    pub(crate) fn result_expiry_time(&self) -> Instant {
         let grace =
             if self.failed_at().is_some() { FAILURE_EXPIRY_EXTENSION } else { Duration::ZERO };
         self.due + self.interval * Sampler::MAX_ABSTENTIONS.into() + grace
@@ -301,7 +301,7 @@ impl Slot {
     pub(crate) fn record(&mut self, done: &Done, now: Instant, base: GridBase) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
         if done.was_overtaken {
-            self.sampler.record_overtaken();
+            self.sampler.record_overtaken_probe();
         }
         for (sample, start) in done.real_samples() {
             let Recorded { changed, suspect } = self.count(sample, start);

@@ -160,7 +160,7 @@ impl Trace {
         if self.phase == Phase::FirstByte && self.extras.is_some() {
             self.extras().head_at = self.elapsed();
         }
-        self.has_connected |= phase > Phase::Connect && !self.is_at_dependency();
+        self.has_connected |= phase > Phase::Connect && !self.is_contacting_dependency();
         self.phase = phase;
         self.waiting = None;
     }
@@ -210,7 +210,7 @@ impl Trace {
     }
 
     /// Returns [`Self::elapsed`] as of the head of the last response. A plain check does not measure it.
-    pub(crate) fn head_at(&self) -> Duration {
+    pub(crate) fn time_to_headers(&self) -> Duration {
         self.extras.as_ref().map_or(Duration::ZERO, |extras| extras.head_at)
     }
 
@@ -224,7 +224,7 @@ impl Trace {
     }
 
     /// Returns `true` while the probe talks to a server other than the endpoint.
-    pub(crate) fn is_at_dependency(&self) -> bool {
+    pub(crate) fn is_contacting_dependency(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.dependency.is_some())
     }
 
@@ -247,18 +247,18 @@ impl Trace {
     }
 
     /// Begins to wait for the search of a long body. That time is not the endpoint's.
-    pub(crate) fn begin_search(&mut self) {
+    pub(crate) fn begin_body_search(&mut self) {
         self.extras().searching_since = Some(Instant::now());
     }
 
-    pub(crate) fn end_search(&mut self) {
+    pub(crate) fn end_body_search(&mut self) {
         let spent = self.extras().searching_since.take().map_or(Duration::ZERO, |at| at.elapsed());
         self.extras().searched += spent;
         self.resolving += spent;
     }
 
     /// Returns an empty trace for notes that may be discarded.
-    pub(crate) fn scratch(&self) -> Self {
+    pub(crate) fn new_scratch_trace(&self) -> Self {
         Self::new(self.verbose.is_some())
     }
 

@@ -55,13 +55,13 @@ impl Decisions {
         self.names.iter().filter(|(_, it)| it.has_moved).map(|(name, _)| name)
     }
 
-    pub(crate) fn delivered(&self) -> impl Iterator<Item = &DnsName> {
+    pub(crate) fn delivered_names(&self) -> impl Iterator<Item = &DnsName> {
         self.names.iter().filter(|(_, it)| it.was_delivered).map(|(name, _)| name)
     }
 
     /// Returns the names that most likely wait for a failover. Their age matters because nothing
     /// counts as delivered below logic version 19.
-    pub(crate) fn latest_undelivered(&self) -> impl Iterator<Item = &DnsName> {
+    pub(crate) fn latest_undelivered_names(&self) -> impl Iterator<Item = &DnsName> {
         let undelivered = || self.names.iter().filter(|(_, it)| !it.was_delivered);
         let latest = undelivered().map(|(_, it)| it.selected_at).max().unwrap_or_default();
         undelivered()
@@ -72,7 +72,7 @@ impl Decisions {
 
 impl Desired {
     /// Adds tiers, deliveries and pauses after each [`Desired::follow`]. Returns `true` if any differ.
-    pub fn follow_deliveries(
+    pub fn sync_deliveries(
         &mut self,
         provider: &ResourceName,
         is_paused: &dyn Fn(&Service) -> bool,

@@ -86,7 +86,7 @@ impl Desired {
             return shares;
         };
         let zone = Zone::default();
-        for (kind, set) in (Layout { provider, zone: &zone, name, forms }).arrange(sets) {
+        for (kind, set) in (Layout { provider, zone: &zone, name, forms }).build_record_sets(sets) {
             shares.extend(set.values.into_keys().map(|value| (value, 1)));
             for route in set.routes.iter().filter(|route| route.share() > 0) {
                 let values = route.destination.values(kind).into_iter();
@@ -163,10 +163,10 @@ impl Target {
             if set.records.len() > 1 {
                 forms.has_weights |=
                     matches!(set.pick, Pick::Weighted(_) | Pick::Sticky(_) | Pick::Steered(_));
-                note = lost_steering(&set.pick, &service.policy).unwrap_or(note);
+                note = unsupported_steering(&set.pick, &service.policy).unwrap_or(note);
             }
             let ttl = u32::try_from(set.ttl.max(provider.min_ttl()).as_secs()).unwrap_or(u32::MAX);
-            let plain = answers.plain_records(set, &service.policy);
+            let plain = answers.unweighted_records(set, &service.policy);
             let values = plain.iter().filter_map(typed_value).map(|(_, value)| value);
             let form =
                 if sets.contains_key(&Kind::Cname) { &mut forms.flattened } else { &mut sets };
@@ -179,7 +179,7 @@ impl Target {
     }
 
     /// Returns the types that are written at the name now, or after a failover to any pool.
-    pub(crate) fn kinds(
+    pub(crate) fn record_kinds(
         &self,
         provider: &DnsProvider,
         zone: &Zone,
@@ -187,7 +187,7 @@ impl Target {
     ) -> BTreeSet<Kind> {
         let Self::Records { sets, forms, .. } = self else { return BTreeSet::new() };
         let layout = Layout { provider, zone, name, forms };
-        layout.arrange(sets).into_keys().chain(layout.endpoint_kinds()).collect()
+        layout.build_record_sets(sets).into_keys().chain(layout.endpoint_kinds()).collect()
     }
 }
 
@@ -214,7 +214,7 @@ fn typed_value(data: &RecordData) -> Option<(Kind, String)> {
 }
 
 /// Says what no form of records preserves of a choice among several.
-fn lost_steering(pick: &Pick, policy: &Policy) -> Option<&'static str> {
+fn unsupported_steering(pick: &Pick, policy: &Policy) -> Option<&'static str> {
     match (pick, policy) {
         (Pick::Rerouted(_), _) => {
             Some("clients in rerouted regions get the same records as other clients")

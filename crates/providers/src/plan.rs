@@ -49,7 +49,7 @@ impl Plan {
         };
         let found = owner.marker(zone, &marker);
         let layout = Layout { provider, zone, name, forms };
-        let mut sets = layout.arrange(plain);
+        let mut sets = layout.build_record_sets(plain);
         let ttl_note = raise_to_accepted_ttl(provider, owner, zone, &mut sets);
         if let Some(why) = conflict(provider, zone, name, &sets, &found) {
             return Self::idle(NameState::Conflict, why);
@@ -77,7 +77,7 @@ impl Plan {
             }
         }
         changes.extend(claims.then(|| owner.claim(marker)));
-        let obstacle = layout.obstacle();
+        let obstacle = layout.failover_obstacle();
         let state = match obstacle {
             _ if !changes.is_empty() => NameState::Pending,
             Some(_) => NameState::Unready,

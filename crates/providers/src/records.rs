@@ -170,7 +170,7 @@ impl RecordSet {
     }
 
     /// Creates a set whose values are those of the routes that get traffic.
-    pub(crate) fn routed(kind: Kind, mut routes: Vec<Route>) -> Self {
+    pub(crate) fn from_routes(kind: Kind, mut routes: Vec<Route>) -> Self {
         routes.sort();
         // Route 53 uses all sets equally if all weights are 0.
         let has_weights = routes.iter().any(|route| route.share() > 0);
@@ -291,7 +291,7 @@ impl Zone {
                 // Two pages may overlap.
                 routes.retain(|known| *known != route);
                 routes.push(route);
-                *set = RecordSet { unsupported, ..RecordSet::routed(kind, routes) };
+                *set = RecordSet { unsupported, ..RecordSet::from_routes(kind, routes) };
                 return;
             }
             Some(Feature::Proxied) => set.is_proxied = true,

@@ -189,21 +189,21 @@ pub fn decode_confirm(bytes: &[u8]) -> Result<Vec<Target>, DecodeError> {
 
 /// Encodes the heartbeats of these targets.
 pub fn encode_beats(targets: &[Target]) -> Vec<u8> {
-    encode_health(targets, false)
+    encode_heartbeat_health(targets, false)
 }
 
 /// Encodes heartbeats, which may report that their targets are failing.
-pub fn encode_health(targets: &[Target], failing: bool) -> Vec<u8> {
+pub fn encode_heartbeat_health(targets: &[Target], failing: bool) -> Vec<u8> {
     pb::Beats { format: AGENT_FORMAT, targets: protos_of(targets), failing }.encode_to_vec()
 }
 
 /// Decodes the targets that sent a heartbeat.
 pub fn decode_beats(bytes: &[u8]) -> Result<Vec<Target>, DecodeError> {
-    decode_health(bytes).map(|(targets, _)| targets)
+    decode_heartbeat_health(bytes).map(|(targets, _)| targets)
 }
 
 /// Decodes the targets that sent a heartbeat, and whether they are failing.
-pub fn decode_health(bytes: &[u8]) -> Result<(Vec<Target>, bool), DecodeError> {
+pub fn decode_heartbeat_health(bytes: &[u8]) -> Result<(Vec<Target>, bool), DecodeError> {
     let beats: pb::Beats = decode_versioned("beats", AGENT_FORMAT, bytes)?;
     Ok((targets_of(beats.targets)?, beats.failing))
 }

@@ -200,7 +200,7 @@ impl System {
             let is_counting = agent.confirmed.is_some();
             let has_quorum = agent.won == Some(self.term)
                 || self.sabotage == Some(LeaseSabotage::UnconfirmedTerm);
-            let may_count = !is_counting && agent.watch.lacks_renewals();
+            let may_count = !is_counting && agent.watch.needs_renewal_ages();
             steps.extend([
                 (Step::Elect(place), may_change),
                 (Step::Restart(place), may_change),
@@ -232,7 +232,7 @@ impl System {
                 Rc::make_mut(&mut self.agents[place]).won = Some(self.term);
             }
             Step::NoticeElection(place) => self.run(place, |agent, now| {
-                agent.log.lead(agent.won.expect("it was elected"), now);
+                agent.log.record_election_win(agent.won.expect("it was elected"), now);
             }),
             Step::Restart(place) => {
                 self.agents[place] = Agent::start(self.now, self.agents[place].won);
@@ -250,7 +250,7 @@ impl System {
             Step::ConfirmTerm(place) => self.run(place, |agent, _| agent.confirmed = agent.won),
             Step::Count(place) => self.run(place, |agent, now| {
                 let term = agent.confirmed.take().expect("a quorum has confirmed it");
-                agent.watch.count_from(&agent.log.ages(term, now), now);
+                agent.watch.apply_renewal_ages(&agent.log.ages(term, now), now);
             }),
         }
     }

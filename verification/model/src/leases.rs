@@ -212,9 +212,9 @@ impl World {
         let lease = &mut self.seats[seat].lease;
         if self.groups[group].leader == seat && self.groups[group].led_since.is_some() {
             let term = self.groups[group].term;
-            lease.renewals.lead(term, now);
-            if lease.watch.lacks_renewals() {
-                lease.watch.count_from(&lease.renewals.ages(term, now), now);
+            lease.renewals.record_election_win(term, now);
+            if lease.watch.needs_renewal_ages() {
+                lease.watch.apply_renewal_ages(&lease.renewals.ages(term, now), now);
             }
         }
         if self.now < lease.tells_at {

@@ -53,7 +53,7 @@ impl CertificateReloader {
     ) -> Arc<Self> {
         let problem = nameless(config, &material);
         let (config, live) = (config.clone(), LiveTls::new(material));
-        live.enforce(Revoked::read(&config.node.data_dir).list());
+        live.enforce_revocations(Revoked::read(&config.node.data_dir).list());
         Arc::new(Self { config, clock, live, problem: Mutex::new(problem) })
     }
 
@@ -67,7 +67,7 @@ impl CertificateReloader {
 
     /// Refuses the certificates that this list covers, and no others.
     pub(crate) fn enforce_revocations(&self, list: RevocationList) {
-        self.live.enforce(list);
+        self.live.enforce_revocations(list);
     }
 
     pub(crate) fn data_dir(&self) -> &Path {
@@ -76,7 +76,7 @@ impl CertificateReloader {
 
     /// Whether the certificate in use is revoked, as far as this agent has heard.
     pub(crate) fn is_revoked(&self) -> bool {
-        self.server().rejects(self.live.material().certificate())
+        self.server().is_certificate_revoked(self.live.material().certificate())
     }
 
     /// Sets the gauges of the authorities and of revocations.

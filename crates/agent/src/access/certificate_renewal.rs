@@ -76,7 +76,7 @@ async fn renew_after_ca_rotation(group: &Group, material: &TlsMaterial, file: &P
     let bundle = material.authorities();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
     let is_successor = |ca: &&CertificateFacts| {
-        material.signer().is_earlier_in_bundle(ca, bundle) && ca.is_authority_of(cluster)
+        material.signer().is_earlier_in_bundle(ca, bundle) && ca.is_cluster_authority(cluster)
     };
     let Some(successor) = bundle.iter().rfind(is_successor) else { return false };
     let members = group.status().borrow().members.clone();

@@ -51,8 +51,8 @@ impl InventoryReporter {
             *self = Self { roots: material.authorities().to_vec(), ..Self::default() };
         }
         let known = group.view().borrow().credentials.clone();
-        let mut sightings = tls.sightings();
-        sightings.retain(|one| !tls.rejects(one.certificate()));
+        let mut sightings = tls.seen_certificates();
+        sightings.retain(|one| !tls.is_certificate_revoked(one.certificate()));
         let certificates = self.unrecorded_entries(&sightings, &known, group.time());
         // One agent decides, because their CA files differ during a rotation.
         let untrusted = if is_leader(group) { self.untrusted_roots(&known) } else { Vec::new() };

@@ -45,7 +45,7 @@ pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
 
 /// The readiness check that fails while the agent waits for its data, or has founded a second cluster.
 pub(crate) fn readiness(group: &Group) -> Option<HealthPart> {
-    if group.has_rival() {
+    if group.has_rival_cluster() {
         let detail = "two clusters have the same name: this agent runs one, and is a member of \
             the other with its previous data directory";
         return Some(HealthPart { part: "cluster", ready: false, detail: detail.to_owned() });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use holdfast_consensus::{GroupStatus, MemberStatus};
-use holdfast_failover::quorum_margin::{LOST_AFTER, Voter, VoterView, reports_missing};
+use holdfast_failover::quorum_margin::{LOST_AFTER, Voter, VoterView, are_reports_missing};
 use holdfast_failover::status::Agent;
 use holdfast_types::AgentId;
 
@@ -35,7 +35,7 @@ fn voter_view(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>) -> VoterV
         id: member.id,
         is_leader: status.leader == Some(member.id),
         acknowledged_ago: member.acknowledged_ago,
-        reports_missing: agents.get(&member.id).is_some_and(reports_missing),
+        reports_missing: agents.get(&member.id).is_some_and(are_reports_missing),
     };
     VoterView {
         voters: status.members.iter().filter(|member| member.voter).map(voter).collect(),

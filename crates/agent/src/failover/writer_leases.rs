@@ -136,9 +136,9 @@ impl LeaseRenewer {
                 // The view with the acknowledgement ends this pause, if the group has taken it.
                 next = Some(Instant::now() + RETRY);
             }
-            if leads && watch.lacks_renewals() {
+            if leads && watch.needs_renewal_ages() {
                 if let Some(ages) = self.group.renewal_ages(PATIENCE + self.group.leeway()).await {
-                    watch.count_from(&ages, begun.elapsed());
+                    watch.apply_renewal_ages(&ages, begun.elapsed());
                     continue;
                 }
                 next = Some(Instant::now() + RETRY);

@@ -229,7 +229,7 @@ impl ReconcilerScope {
         let has_new_records =
             desired.follow(&self.spec, &self.subzones, &view.answers, &view.services, restored_at);
         let (name, _) = &self.revision;
-        desired.follow_deliveries(name, &is_paused, have_pauses_changed) || has_new_records
+        desired.sync_deliveries(name, &is_paused, have_pauses_changed) || has_new_records
     }
 }
 

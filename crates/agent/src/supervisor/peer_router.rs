@@ -12,7 +12,7 @@ use holdfast_consensus::{Group, Groups};
 use holdfast_dns::Notices;
 use holdfast_types::AgentId;
 use holdfast_wire::agent::{
-    Bulletin, decode_audit_range, decode_confirm, decode_health, decode_zone_notice,
+    Bulletin, decode_audit_range, decode_confirm, decode_heartbeat_health, decode_zone_notice,
     encode_audit_records,
 };
 use holdfast_wire::lookup::Lookup;
@@ -194,7 +194,8 @@ impl PeerHandler for PeerRouter {
                 MessageKind::Latency => latencies(self.check(sender, &message)?, &message),
                 MessageKind::Heartbeat => {
                     let parts = self.check(sender, &message)?;
-                    let (targets, is_failing) = decode_health(&message.body).map_err(malformed)?;
+                    let (targets, is_failing) =
+                        decode_heartbeat_health(&message.body).map_err(malformed)?;
                     parts.heartbeats.take(message.from, targets, is_failing).await?;
                     Ok(Bytes::new())
                 }

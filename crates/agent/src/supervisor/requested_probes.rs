@@ -82,7 +82,7 @@ fn withhold_quotes(report: &mut ProbeReport, check: &Check) {
             (&mut why.detail, may_quote)
         }
         Finding::Fail(failure) => {
-            let may_quote = match failure.kind.undiagnosed() {
+            let may_quote = match failure.kind.without_diagnosis() {
                 // After a timeout or reset, a dialogue quotes the last thing that it received.
                 FailureKind::Content
                 | FailureKind::Protocol

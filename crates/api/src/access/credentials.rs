@@ -140,7 +140,7 @@ impl CredentialService for Handler {
         if let (Some(tls), Some(shown)) = (&self.0.tls, &shown)
             && call.body.authorities_only
         {
-            tls.note_trust(&shown.serial, &trusted);
+            tls.record_trusted_cas(&shown.serial, &trusted);
         }
         let mut response = renewal::trusted_authorities(&self.0);
         if !call.body.authorities_only {

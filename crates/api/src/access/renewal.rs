@@ -111,7 +111,7 @@ fn client_certificate_terms(
         .iter()
         .filter(|one| {
             **one == own
-                || one.is_authority_of(authority.cluster())
+                || one.is_cluster_authority(authority.cluster())
                     && one.is_earlier_in_bundle(&own, bundle)
         })
         .find(|one| shown.is_signed_by(one))

@@ -76,7 +76,7 @@ fn encode_delivery(summary: &DeliverySummary<'_>) -> pb::DeliverySummary {
         behind: summary.is_behind(),
         cause: summary.cause.map_or(0, |cause| cause.to_proto()),
         pools: names(summary.outdated_pools()),
-        served: count(summary.outdated.destinations()),
+        served: count(summary.outdated.destination_count()),
         served_down: count(summary.outdated_down),
         empty: summary.outdated.is_empty,
         text: String::new(),

@@ -245,7 +245,7 @@ impl CallerAdmission {
     /// Errors: the certificate is revoked.
     fn check_revocation(&self, certificate: &ClientCertificate) -> Result<(), Refusal> {
         let (Some(tls), Some(facts)) = (&self.tls, &certificate.facts) else { return Ok(()) };
-        if !tls.rejects(facts) {
+        if !tls.is_certificate_revoked(facts) {
             return Ok(());
         }
         Err(Refusal::new(

@@ -130,7 +130,7 @@ impl IndexedStore {
     }
 
     /// Discards all summaries after a change, even a failed one, and passes its result on.
-    fn discard_all(&self, result: Result<(), StoreError>) -> Result<(), StoreError> {
+    fn discard_summaries(&self, result: Result<(), StoreError>) -> Result<(), StoreError> {
         *self.summaries.lock() = Summaries::default();
         result
     }
@@ -168,7 +168,7 @@ impl AuditStore for IndexedStore {
     }
 
     fn remove(&self, range: RangeInclusive<u64>) -> Result<(), StoreError> {
-        self.discard_all(self.store.remove(range))
+        self.discard_summaries(self.store.remove(range))
     }
 
     fn sync(&self) -> Result<(), StoreError> {
@@ -192,11 +192,11 @@ impl AuditStore for IndexedStore {
     }
 
     fn reopen(&self) -> Result<(), StoreError> {
-        self.discard_all(self.store.reopen())
+        self.discard_summaries(self.store.reopen())
     }
 
     fn set_aside(&self, reason: &str) -> Result<(), StoreError> {
-        self.discard_all(self.store.set_aside(reason))
+        self.discard_summaries(self.store.set_aside(reason))
     }
 }
 

@@ -5,7 +5,9 @@ use std::ops::{ControlFlow, RangeInclusive};
 
 use holdfast_state::audit::retention::PrunedClass;
 
-use super::summary::{BLOCK_RECORDS, STRIP_RECORDS, StripSet, sequences_in_block, strip_at};
+use super::summary::{
+    BLOCK_RECORDS, STRIP_RECORDS, StripSet, sequences_in_block, strip_containing,
+};
 use crate::query::SCAN_RECORDS;
 use crate::{AuditLog, Filter, ScanOrder, StoreError};
 
@@ -67,7 +69,7 @@ impl<'a> Search<'a> {
         for part in aligned_subranges(range, BLOCK_RECORDS, self.order) {
             let Some(wanted) = self.candidate_strips(&part) else { return Ok(Step::Pause) };
             let strips = aligned_subranges(part.clone(), STRIP_RECORDS, self.order);
-            for strip in strips.filter(|strip| wanted & strip_at(*strip.start()) != 0) {
+            for strip in strips.filter(|strip| wanted & strip_containing(*strip.start()) != 0) {
                 let step = self.read(strip, visit)?;
                 if step != Step::Continue {
                     return Ok(step);

@@ -41,7 +41,7 @@ pub(super) fn sequences_in_block(block: u64) -> RangeInclusive<u64> {
     first..=first + (BLOCK_RECORDS - 1)
 }
 
-pub(super) fn strip_at(sequence: u64) -> StripSet {
+pub(super) fn strip_containing(sequence: u64) -> StripSet {
     1 << (sequence % BLOCK_RECORDS / STRIP_RECORDS)
 }
 
@@ -59,7 +59,7 @@ pub(super) struct SummaryBuilder {
 impl SummaryBuilder {
     /// Adds the record that is stored under `sequence`.
     pub(super) fn add(&mut self, sequence: u64, record: &Record) {
-        let strip = strip_at(sequence);
+        let strip = strip_containing(sequence);
         self.summary.add(record, strip);
         if let Some(service) = &record.content.service {
             *self.services.entry(service_fingerprint(service)).or_default() |= strip;
@@ -79,7 +79,7 @@ impl Summary {
         store.scan(sequences_in_block(block), ScanOrder::Ascending, &mut |sequence, bytes| {
             match Record::from_bytes(bytes) {
                 Some(record) => builder.add(sequence, &record),
-                None => builder.summary.undecodable |= strip_at(sequence),
+                None => builder.summary.undecodable |= strip_containing(sequence),
             }
             ControlFlow::Continue(())
         })?;

@@ -101,7 +101,7 @@ impl Renewal {
         let bundle = material.authorities();
         let is_superseded = agents_signer
             .is_some_and(|newer| material.signer().is_earlier_in_bundle(newer, bundle));
-        let is_due = is_superseded || material.certificate().renewal_starts() <= crate::now();
+        let is_due = is_superseded || material.certificate().renewal_start_time() <= crate::now();
         let is_paused = self.failed_at.is_some_and(|at| at.elapsed() < self.pause);
         if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
             return Ok(());
@@ -167,16 +167,16 @@ fn next_trust_bundle(
     let trusted = material.authorities();
     let signer = material.signer();
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
-    if !offered.contains(signer) || !signer.is_authority_of(cluster) {
+    if !offered.contains(signer) || !signer.is_cluster_authority(cluster) {
         return trusted.to_vec();
     }
     let is_retired = |one: &CertificateFacts| {
-        one.is_authority_of(cluster)
+        one.is_cluster_authority(cluster)
             && !offered.contains(one)
             && one.is_earlier_in_bundle(signer, trusted)
     };
     let is_new = |one: &&CertificateFacts| {
-        one.is_authority_of(cluster) && !trusted.contains(one) && one.is_endorsed_by(signer)
+        one.is_cluster_authority(cluster) && !trusted.contains(one) && one.is_endorsed_by(signer)
     };
     let kept = trusted.iter().filter(|one| !is_retired(one));
     kept.chain(offered.iter().filter(is_new)).cloned().collect()
@@ -191,7 +191,7 @@ fn check_new_cas_endorsed(
     let cluster = material.identity().cluster.as_deref().unwrap_or_default();
     let skipped = offered.iter().find(|one| {
         !material.authorities().contains(one)
-            && one.is_authority_of(cluster)
+            && one.is_cluster_authority(cluster)
             && signer.is_earlier_in_bundle(one, offered)
             && !one.is_endorsed_by(signer)
     });

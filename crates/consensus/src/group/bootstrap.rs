@@ -14,7 +14,7 @@ pub(super) const RIVAL_CLUSTER_RETENTION: Duration = Duration::from_secs(30);
 
 impl Group {
     /// Returns `true` if another cluster of the same name counts this agent as its member.
-    pub fn has_rival(&self) -> bool {
+    pub fn has_rival_cluster(&self) -> bool {
         self.0.rival.lately()
     }
 
@@ -22,7 +22,7 @@ impl Group {
     ///
     /// The only member of a static list cannot tell a lost disk from its first start, and founds a
     /// cluster. That one stops here, unless it has something to serve by now.
-    pub(super) fn note_rival(&self, repair: &str) {
+    pub(super) fn record_rival_cluster(&self, repair: &str) {
         self.0.rival.now();
         let config = &self.0.config;
         let founds_unasked = config.bootstrap == Bootstrap::Static && config.founding.is_none();
@@ -52,7 +52,7 @@ impl Group {
     }
 
     /// The membership after a restore, if this member [restores alone](Self::restores_alone).
-    pub(super) fn sole_membership(&self) -> Option<Membership> {
+    pub(super) fn single_voter_membership(&self) -> Option<Membership> {
         let me = &self.0.config.me;
         self.restores_alone().then(|| Membership {
             members: [(me.id, me.joining(self.0.link.directory))].into(),
@@ -84,7 +84,7 @@ mod tests {
             }
             cluster.net.heal();
             tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-            assert!(cluster.group(1).has_rival());
+            assert!(cluster.group(1).has_rival_cluster());
             assert_eq!(cluster.status(1).halted.is_none(), is_used);
             assert_eq!(cluster.group(1).awaits_data(), !is_used);
             cluster.declare(cluster.leader_among(&[2, 3]).await, 3).await;

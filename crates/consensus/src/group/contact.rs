@@ -28,8 +28,8 @@ impl Group {
     }
 
     /// Returns how long the state stays current without further contact; zero if it is stale.
-    pub fn current_for(&self) -> Duration {
-        current_for(&self.0.status.borrow(), self.0.config.timings)
+    pub fn time_until_stale(&self) -> Duration {
+        time_until_stale(&self.0.status.borrow(), self.0.config.timings)
     }
 }
 
@@ -38,7 +38,7 @@ fn grace_period(timings: Timings) -> Duration {
     Duration::from_secs(3) + 4 * timings.election_max
 }
 
-fn current_for(status: &GroupStatus, timings: Timings) -> Duration {
+fn time_until_stale(status: &GroupStatus, timings: Timings) -> Duration {
     if status.role == RaftRole::Stopped {
         return Duration::ZERO;
     }
@@ -50,7 +50,7 @@ fn current_for(status: &GroupStatus, timings: Timings) -> Duration {
 }
 
 fn contact(status: &GroupStatus, timings: Timings, started: Instant) -> QuorumContact {
-    if !current_for(status, timings).is_zero() {
+    if !time_until_stale(status, timings).is_zero() {
         QuorumContact::Recent
     } else if started.elapsed() < grace_period(timings) {
         QuorumContact::Awaited

@@ -65,7 +65,7 @@ struct ReadCall {
     endpoint: String,
 }
 
-pub(super) fn encode_read(holder: Option<&LeaseHolder>) -> Bytes {
+pub(super) fn encode_read_request(holder: Option<&LeaseHolder>) -> Bytes {
     let mut call = ReadCall::default();
     match holder {
         None => call.is_plain = true,
@@ -80,7 +80,7 @@ pub(super) fn encode_read(holder: Option<&LeaseHolder>) -> Bytes {
 }
 
 /// Returns whose lease a read renews. A body that does not say may renew anybody's.
-pub(super) fn decode_read(body: &[u8]) -> Option<LeaseHolder> {
+pub(super) fn decode_read_request(body: &[u8]) -> Option<LeaseHolder> {
     let call: ReadCall = decode("read", body).unwrap_or_default();
     if call.is_plain {
         return None;
@@ -128,9 +128,9 @@ mod tests {
 
     #[test]
     fn the_read_of_an_older_agent_may_renew_any_lease() {
-        assert_eq!(decode_read(b""), Some(LeaseHolder::Unknown));
-        assert_eq!(decode_read(b"\xff"), Some(LeaseHolder::Unknown));
-        assert!(encode_read(Some(&LeaseHolder::Unknown)).is_empty());
+        assert_eq!(decode_read_request(b""), Some(LeaseHolder::Unknown));
+        assert_eq!(decode_read_request(b"\xff"), Some(LeaseHolder::Unknown));
+        assert!(encode_read_request(Some(&LeaseHolder::Unknown)).is_empty());
     }
 
     #[tokio::test(start_paused = true)]

@@ -288,8 +288,10 @@ impl Group {
         // after leader, each time this is asked again.
         let last_index = metrics.borrow_and_update().last_log_index;
         loop {
-            let has_log =
-                self.candidates().iter().any(|(matched, id)| *id == to && *matched >= last_index);
+            let has_log = self
+                .successor_candidates()
+                .iter()
+                .any(|(matched, id)| *id == to && *matched >= last_index);
             let is_ready = has_log && self.can_lead(to, self.0.config.timings.election_max).await;
             if !metrics.borrow_and_update().state.is_leader() {
                 return Err(lost(raft));

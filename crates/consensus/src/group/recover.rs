@@ -120,7 +120,7 @@ impl Group {
         tracing::warn!(generation, "this agent continues as the only voter, as requested");
         // The order is completed also if the caller gives up.
         let restart = self.renewal().drop_guard();
-        match self.recover_running(&recovery).await {
+        match self.recover_while_running(&recovery).await {
             Ok(()) => drop(restart.disarm()),
             Err(error) => {
                 tracing::warn!(%error, "the Raft group is restarting to complete the recovery")
@@ -129,7 +129,7 @@ impl Group {
         Ok(generation)
     }
 
-    async fn recover_running(&self, recovery: &Recovery) -> io::Result<()> {
+    async fn recover_while_running(&self, recovery: &Recovery) -> io::Result<()> {
         let generation = &self.0.link.generation;
         let proposer = self.proposer().map_err(io::Error::other)?;
         let log = self.0.log.as_ref().filter(|_| !generation.is_superseded());

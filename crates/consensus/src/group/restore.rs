@@ -61,7 +61,7 @@ impl Group {
     /// The members that a restored group would have. Errors: the group is not empty, or they change.
     pub fn members_to_restore(&self) -> Result<Members, RestoreError> {
         self.raft().map_err(RestoreError::Stopped)?;
-        self.sole_membership().map_or_else(|| empty_members(&self.0.machine), Ok)
+        self.single_voter_membership().map_or_else(|| empty_members(&self.0.machine), Ok)
     }
 
     /// The logic version that a restored group starts with, and the newest that its backup may have.
@@ -113,7 +113,7 @@ impl Group {
         let (link, machine) = (self.0.link.clone(), self.0.machine.clone());
         let storage = self.0.config.storage.clone();
         Restoring { link, machine, storage, renewal: self.renewal() }
-            .order(generation, self.sole_membership())
+            .order(generation, self.single_voter_membership())
     }
 }
 

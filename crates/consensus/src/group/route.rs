@@ -20,7 +20,7 @@ use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::Instant;
 
-use super::lease_reads::encode_read;
+use super::lease_reads::encode_read_request;
 use super::propose::{Proposer, forwarded, is_mutation};
 use super::sender_check::is_leaders_own;
 use super::stop::STOPPING;
@@ -45,7 +45,7 @@ pub(crate) enum Request {
 }
 
 /// What a quorum has confirmed to the leader.
-pub(super) struct Confirmed {
+pub(super) struct ConfirmedLeadership {
     pub(super) term: u64,
     /// The index that a linearizable read must wait for.
     index: u64,
@@ -84,7 +84,9 @@ impl Request {
                 let call = ProposeCall { patience_ms, proposal };
                 (MessageKind::Propose, encode(&call).into())
             }
-            Self::ReadIndex(holder) => (MessageKind::ReadIndex, encode_read(holder.as_ref())),
+            Self::ReadIndex(holder) => {
+                (MessageKind::ReadIndex, encode_read_request(holder.as_ref()))
+            }
         }
     }
 
@@ -273,7 +275,10 @@ impl Group {
         }
     }
 
-    pub(super) async fn confirm_leadership(&self, until: Instant) -> Result<Confirmed, Failure> {
+    pub(super) async fn confirm_leadership(
+        &self,
+        until: Instant,
+    ) -> Result<ConfirmedLeadership, Failure> {
         let raft = self.raft().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
         let read = raft.get_read_linearizer(ReadPolicy::ReadIndex);
         let Ok(read) = tokio::time::timeout_at(until, read).await else {
@@ -282,7 +287,10 @@ impl Group {
         match read {
             Ok(linearizer) => {
                 let read = linearizer.read_log_id();
-                Ok(Confirmed { term: read.committed_leader_id().term, index: read.index() })
+                Ok(ConfirmedLeadership {
+                    term: read.committed_leader_id().term,
+                    index: read.index(),
+                })
             }
             Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(forward))) => {
                 Err(forwarded(&forward))

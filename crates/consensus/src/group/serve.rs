@@ -28,7 +28,7 @@ use parking_lot::Mutex;
 use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
-use super::lease_reads::decode_read;
+use super::lease_reads::decode_read_request;
 use super::route::{LeaderReply, Request};
 use super::sender_check::check_vote;
 use super::{Group, Raft};
@@ -192,7 +192,7 @@ impl Group {
             MessageKind::Propose => Box::pin(self.answer_proposal(message.from, &body)).await,
             MessageKind::ReadIndex => Ok(Box::pin(self.answer_read(&body)).await),
             kind if is_raft(kind) => {
-                let _access = self.share_raft(&message)?;
+                let _access = self.lock_out_recovery(&message)?;
                 let raft = self.ready(&message)?;
                 let call = self.check_directories(&message)?;
                 self.answer_raft(raft, &message, &call).await
@@ -284,7 +284,7 @@ impl Group {
         }
         let meta = codec::decode_meta(&call.meta).map_err(malformed)?;
         let snapshot = RaftSnapshot { meta, snapshot: body };
-        let _access = self.share_raft(&head)?;
+        let _access = self.lock_out_recovery(&head)?;
         let reply = raft.install_full_snapshot(vote, snapshot).await.map_err(internal)?;
         self.0.heard.now();
         Ok(rpc::encode_vote_only(&reply.vote).into())
@@ -310,7 +310,7 @@ impl Group {
 
     async fn answer_read(&self, body: &[u8]) -> Bytes {
         let until = Instant::now() + self.0.config.patience;
-        index_reply(self.here(&Request::ReadIndex(decode_read(body)), until).await)
+        index_reply(self.here(&Request::ReadIndex(decode_read_request(body)), until).await)
     }
 
     async fn identify(&self, message: &Message) -> Bytes {
@@ -361,7 +361,7 @@ impl Group {
     }
 
     /// Delays a forced recovery until Raft has handled this message, which could overwrite its entries.
-    fn share_raft(&self, message: &Message) -> Result<RwLockReadGuard<'_, ()>, PeerRefusal> {
+    fn lock_out_recovery(&self, message: &Message) -> Result<RwLockReadGuard<'_, ()>, PeerRefusal> {
         let busy = |_| PeerRefusal::new(RefusalReason::Busy, "the Raft group is being recovered");
         let access = self.0.raft_access.try_read().map_err(busy)?;
         self.check_generation(message)?;
@@ -398,7 +398,7 @@ impl Group {
             if self.0.log.as_ref().is_some_and(|log| log.last_index() == 0) {
                 self.0.machine.halt_for_now(text.clone());
             } else {
-                self.note_rival(&text);
+                self.record_rival_cluster(&text);
             }
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }

@@ -222,7 +222,9 @@ impl Reporter {
     fn gate(&self, metrics: &RaftMetrics<Types>) {
         let leads = metrics.state == ServerState::Leader;
         if leads && metrics.vote.committed {
-            self.link.renewals.update(|log, now| log.lead(metrics.vote.leader_id.term, now));
+            self.link
+                .renewals
+                .update(|log, now| log.record_election_win(metrics.vote.leader_id.term, now));
         }
         let membership = metrics.membership_config.membership();
         self.link.gate.lead(leads.then(|| membership.get_joint_config()), self.hangs().is_some());

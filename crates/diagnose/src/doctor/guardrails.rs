@@ -100,7 +100,7 @@ fn findings(settings: &Settings, version: u32, services: &[pb::ServiceEntry]) ->
         let removing = losses.iter().filter(|(_, loss)| loss.removals > 0);
         let (site, loss) = removing.max_by_key(|(_, loss)| loss.down)?;
         // Older clusters panic however few endpoints they have.
-        let panics = loss.panics(settings) || version < EXPECTED_DOWNTIME && is_panic(settings, loss.down, loss.endpoints);
+        let panics = loss.exceeds_panic_threshold(settings) || version < EXPECTED_DOWNTIME && is_panic(settings, loss.down, loss.endpoints);
         let share = loss.down * 100 / loss.endpoints;
         let text = format!(
             "if {site} fails, {share}% of all endpoints are down; --panic-percent {percent} then keeps them in DNS indefinitely"

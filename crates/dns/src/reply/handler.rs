@@ -303,14 +303,15 @@ impl Handler {
         let client = asker.client(self.next_turn(), need);
         let kind = Kind(query.query_type().into());
         let mut decided = answer::answer(published.answers(), &asked, kind, &client);
-        let referral = referral::for_resolver(published, &decided, &asked, kind, &client);
+        let referral = referral::referral_for_resolver(published, &decided, &asked, kind, &client);
         // The cache does not tell queries apart by their RD bit.
         let is_same_for_all = referral.is_none();
         if let Some(referral) = referral.filter(|_| !request.metadata.recursion_desired) {
             decided = referral;
         }
         if !decided.leased.iter().all(|name| published.holds_at(&name.to_wire(), decided.lease)) {
-            let Some(referral) = referral::to_region(published, &decided, &asked, kind, &client)
+            let Some(referral) =
+                referral::referral_to_region(published, &decided, &asked, kind, &client)
             else {
                 let refusal = Decision::bare(metadata, ResponseCode::ServFail);
                 let zone = zone.map(|zone| zone.zone.name.clone());

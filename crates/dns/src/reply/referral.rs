@@ -14,7 +14,7 @@ use holdfast_types::spec::RecordData;
 use crate::view::publish::Published;
 
 /// Ends an answer with a referral where it enters a delegated zone. `None` if it enters none.
-pub(super) fn for_resolver(
+pub(super) fn referral_for_resolver(
     published: &Arc<Published>,
     copy: &Answer,
     name: &DnsName,
@@ -26,11 +26,11 @@ pub(super) fn for_resolver(
         return None;
     }
     if published.delegates(&name.to_wire()) {
-        return from_parent(published, name, kind, client);
+        return referral_from_parent(published, name, kind, client);
     }
     if copy.code == Code::ServerFailure {
         // A failure has none of the CNAMEs that led to it.
-        return from_parent(published, name, kind, client);
+        return referral_from_parent(published, name, kind, client);
     }
     if matches!(kind, Kind::CNAME | Kind::ANY) {
         return None;
@@ -48,12 +48,12 @@ pub(super) fn for_resolver(
         scope: copy.scope,
         lease: copy.lease,
         leased,
-        ..from_parent(published, target, kind, client)?
+        ..referral_from_parent(published, target, kind, client)?
     })
 }
 
 /// Returns the parent's referral in place of an answer whose lease this agent can never hold.
-pub(super) fn to_region(
+pub(super) fn referral_to_region(
     published: &Arc<Published>,
     withheld: &Answer,
     name: &DnsName,
@@ -66,11 +66,11 @@ pub(super) fn to_region(
     if !withheld.leased.iter().all(is_foreign) {
         return None;
     }
-    from_parent(published, name, kind, client)
+    referral_from_parent(published, name, kind, client)
 }
 
 /// Returns the global group's own answer, if that is a referral.
-fn from_parent(
+fn referral_from_parent(
     published: &Arc<Published>,
     name: &DnsName,
     kind: Kind,

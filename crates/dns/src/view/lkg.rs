@@ -256,7 +256,7 @@ pub(crate) fn save_after(
     file.sync_all().map_err(failed("make durable"))?;
     put_in_place(&beside, path).map_err(failed("put in place"))?;
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(failed("make durable"))?;
-    remove_file(&lkg_journal::path_for(path));
+    remove_file(&lkg_journal::journal_path(path));
     reserve_disk_space(&open_beside(&beside).map_err(failed("reserve space for"))?, saved.length());
     Ok(saved)
 }
@@ -279,7 +279,7 @@ pub fn load(path: &Path, cluster: &str, group: GroupId) -> Result<Option<Answers
         let (found_cluster, found_group) = (found, answers.group);
         return Err(LkgError::Elsewhere { path, found_cluster, found_group, cluster, group });
     }
-    let path = lkg_journal::path_for(path);
+    let path = lkg_journal::journal_path(path);
     let journal =
         journal.map_err(|source| LkgError::Io { action: "read", path: path.clone(), source })?;
     lkg_journal::replay(&mut answers, &bytes[..PREFIX], &journal)
@@ -329,7 +329,7 @@ pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 /// Removes a file, its reserved space and its journal.
 pub(super) fn remove(path: PathBuf) {
-    let journal = lkg_journal::path_for(&path);
+    let journal = lkg_journal::journal_path(&path);
     for path in [beside(&path), path, journal] {
         remove_file(&path);
     }

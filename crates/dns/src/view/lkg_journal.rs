@@ -46,7 +46,7 @@ impl Journal {
     pub(super) fn append(self, file: &Saved, view: Arc<Answers>) -> Option<Self> {
         let entry = encode_entry(&file.prefix, &diff_views(&self.view, &view)?)?;
         let length = self.length + entry.len() as u64;
-        if !make_room(file, length) {
+        if !reserve_journal_space(file, length) {
             return None;
         }
         if let Err(error) = self.write(file, &entry) {
@@ -61,7 +61,7 @@ impl Journal {
             return Err(io::Error::other("another process changed the file"));
         }
         let is_first = self.length == 0;
-        let path = path_for(&file.path);
+        let path = journal_path(&file.path);
         let journal = OpenOptions::new().write(true).create(true).truncate(is_first).open(path)?;
         if journal.metadata()?.len() != self.length {
             return Err(io::Error::other("another process changed the journal"));
@@ -78,19 +78,19 @@ impl Journal {
 /// Returns `true` if a journal may grow to `length`, and could then be compacted on a full disk.
 ///
 /// A site outage changes most of a file, so a lower limit would rewrite it during the failover.
-fn make_room(file: &Saved, length: u64) -> bool {
+fn reserve_journal_space(file: &Saved, length: u64) -> bool {
     length <= file.length() / JOURNAL_SPACE_DIVISOR
         || (length <= file.length() && file.reserve(length))
 }
 
-pub(super) fn path_for(file: &Path) -> PathBuf {
+pub(super) fn journal_path(file: &Path) -> PathBuf {
     lkg::with_suffix(file, ".journal")
 }
 
 /// Reads the journal of a file. An absent journal is empty.
 pub(super) fn read(file: &Path) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    match File::open(path_for(file)) {
+    match File::open(journal_path(file)) {
         Ok(journal) => journal.take(lkg::MAX_FILE).read_to_end(&mut bytes).map(|_| bytes),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(bytes),
         Err(error) => Err(error),

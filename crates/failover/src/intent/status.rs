@@ -4,7 +4,7 @@ use holdfast_types::spec::{Endpoint, Pool, Service};
 
 use super::{Intent, IntentEffect};
 use crate::decision::{Basis, Selection, Served};
-use crate::pipeline::{avoidance, pin_in_force};
+use crate::pipeline::{pin_in_force, strongest_avoiding_intent};
 
 /// Whether the answer follows a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ impl Intent {
             return IntentStatus::Effective;
         }
         let pin = pin_in_force(spec, all).map(|(pin, _)| pin).filter(|pin| *pin != self);
-        let winner = pin.or_else(|| self.stronger_record(all, spec, answer));
+        let winner = pin.or_else(|| self.overriding_intent(all, spec, answer));
         winner.map_or(IntentStatus::Unmet, IntentStatus::Outranked)
     }
 
@@ -53,7 +53,7 @@ impl Intent {
     }
 
     /// Returns the record that explains why the answer does not follow this one.
-    fn stronger_record<'a>(
+    fn overriding_intent<'a>(
         &self,
         all: &'a [Self],
         spec: &Service,
@@ -63,10 +63,10 @@ impl Intent {
         match self.effect {
             IntentEffect::Avoid => {
                 let served = served?;
-                self.cancelled_by(all, &served.pool, &served.endpoint).or_else(|| {
+                self.cancelling_intent(all, &served.pool, &served.endpoint).or_else(|| {
                     // A manual failover has two records, which share their fate.
                     let mut own = all.iter().filter(|other| other.owner == self.owner);
-                    own.find(|it| it.is_failover_target())?.stronger_record(all, spec, answer)
+                    own.find(|it| it.is_failover_target())?.overriding_intent(all, spec, answer)
                 })
             }
             IntentEffect::ForceDown => {
@@ -93,8 +93,9 @@ impl Intent {
         let mut wanted = spec.pools.iter().filter(|pool| self.selector.covers_pool(&pool.name));
         let is_emptied = |pool: &Pool| {
             let is_left = |endpoint: &&Endpoint| {
-                let mut forced = all.iter().filter(|it| it.applies(IntentEffect::ForceDown));
-                avoidance(all, &pool.name, &endpoint.name).is_none()
+                let mut forced =
+                    all.iter().filter(|it| it.has_active_effect(IntentEffect::ForceDown));
+                strongest_avoiding_intent(all, &pool.name, &endpoint.name).is_none()
                     && !forced.any(|it| it.selector.covers(&pool.name, &endpoint.name))
             };
             pool.endpoints.iter().filter(is_left).count() < usize::from(pool.min_up)

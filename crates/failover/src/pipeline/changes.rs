@@ -16,10 +16,10 @@ use crate::selection::Admission;
 
 impl<'a> Pipeline<'a> {
     /// Proposes each change in turn, the most urgent first.
-    pub(super) fn follow_health(&self, draft: &mut Draft<'a>) {
+    pub(super) fn propose_health_changes(&self, draft: &mut Draft<'a>) {
         draft.blocked = None;
         draft.recheck = None;
-        self.update_unserved(draft);
+        self.update_unserved_endpoints(draft);
         self.fail_over(draft);
         let is_outage = draft.answer.basis == Basis::AllDown;
         if self.any_awaits_admission(&draft.memory) {
@@ -36,7 +36,7 @@ impl<'a> Pipeline<'a> {
     ///
     /// So a home pool that fails while it is drained stops being home, and the return to it is an
     /// ordinary failback.
-    fn update_unserved(&self, draft: &mut Draft<'a>) {
+    fn update_unserved_endpoints(&self, draft: &mut Draft<'a>) {
         let next = self.without_unserved_failures(&draft.memory, &draft.answer);
         self.adopt_if_clients_unaffected(draft, next);
         if draft.answer.basis != Basis::AllDown && self.any_awaits_admission(&draft.memory) {
@@ -85,7 +85,7 @@ impl<'a> Pipeline<'a> {
             return;
         }
         self.propose(draft, next, ChangeMotive::Failure);
-        let affordable = self.affordable_removals(&draft.answer);
+        let affordable = self.removals_within_budget(&draft.answer);
         let next = draft.memory.with(Admission::Out, |name| affordable.contains(name));
         self.propose(draft, staying(next), ChangeMotive::Failure);
     }
@@ -132,7 +132,7 @@ impl<'a> Pipeline<'a> {
     /// Replaces a home pool that is down: by the serving pool, or else by the first standby.
     fn replace_down_home_pool(&self, mut memory: Memory<'a>) -> Memory<'a> {
         if memory.home.is_some_and(|home| self.is_down(home, &memory)) {
-            let was_up = |pool: &&Pool| self.was_up(pool, &memory);
+            let was_up = |pool: &&Pool| self.was_pool_up(pool, &memory);
             let serving = memory.serving.filter(|_| self.pin.is_none()).filter(was_up);
             memory.home = serving
                 .or_else(|| self.first_up(&memory))
@@ -173,7 +173,7 @@ impl<'a> Pipeline<'a> {
         if ends_outage {
             next = self.replace_down_home_pool(next);
         }
-        let motive = match draft.memory.admission_of(endpoint) {
+        let motive = match draft.memory.endpoint_admission(endpoint) {
             Admission::New => ChangeMotive::FirstVerdict,
             _ if ends_outage => ChangeMotive::EndOfOutage,
             _ => ChangeMotive::Recovery { pool, endpoint },
@@ -189,7 +189,7 @@ impl<'a> Pipeline<'a> {
             return;
         }
         let is_better =
-            |it: &&Pool| self.is_improvement(it, serving) && self.is_up(it, &draft.memory);
+            |it: &&Pool| self.is_improvement(it, serving) && self.is_pool_up(it, &draft.memory);
         let Some(pool) = self.standbys().find(is_better) else { return };
         let mut next = draft.memory.clone();
         next.serving = Some(pool);
@@ -198,13 +198,13 @@ impl<'a> Pipeline<'a> {
         }
         let motive = match is_outage {
             true => ChangeMotive::EndOfOutage,
-            false => ChangeMotive::Failback { pool, up_since: self.up_since(pool, &next) },
+            false => ChangeMotive::Failback { pool, up_since: self.pool_up_since(pool, &next) },
         };
         self.propose(draft, next, motive);
     }
 
     /// Returns the time since which a pool has had `min_up` usable endpoints up.
-    fn up_since(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Timestamp> {
+    fn pool_up_since(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Timestamp> {
         let usable = pool.endpoints.iter().filter(|endpoint| self.is_usable(endpoint, memory));
         let mut times: Vec<_> = usable.filter_map(|it| self.health(&it.name).up_since).collect();
         times.sort_unstable();

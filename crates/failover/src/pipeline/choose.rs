@@ -4,14 +4,14 @@ use alloc::vec::Vec;
 
 use holdfast_types::spec::{Endpoint, Pool, Service};
 
-use super::health::{avoidance, has_min_up};
+use super::health::{has_min_up, strongest_avoiding_intent};
 use super::{Memory, Pipeline};
 use crate::intent::{Intent, IntentEffect, Precedence};
 use crate::quorum::Verdict;
 
 /// How well a pool can serve, from the best to the worst. Without a class it cannot serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
+enum PoolHealthClass {
     /// It has `min_up` usable endpoints. Unless it is home or serving, fresh verdicts say so.
     Up,
     /// It was up when the observers were last heard.
@@ -62,10 +62,12 @@ pub fn pin_in_force<'a, 'b>(
     spec: &'b Service,
     overrides: &'a [Intent],
 ) -> Option<(&'a Intent, &'b Pool)> {
-    overrides.iter().rev().filter(|record| record.applies(IntentEffect::Pin)).find_map(|pin| {
-        let pool = spec.pools.iter().find(|pool| pin.selector.covers_pool(&pool.name))?;
-        (!pool.endpoints.is_empty()).then_some((pin, pool))
-    })
+    overrides.iter().rev().filter(|record| record.has_active_effect(IntentEffect::Pin)).find_map(
+        |pin| {
+            let pool = spec.pools.iter().find(|pool| pin.selector.covers_pool(&pool.name))?;
+            (!pool.endpoints.is_empty()).then_some((pin, pool))
+        },
+    )
 }
 
 impl<'a> Pipeline<'a> {
@@ -75,7 +77,8 @@ impl<'a> Pipeline<'a> {
         if self.pin.is_some() {
             return self.pin;
         }
-        let is_short = |pool: &Pool| self.classify(pool, memory) == Some(Class::BelowMinUp);
+        let is_short =
+            |pool: &Pool| self.classify_pool(pool, memory) == Some(PoolHealthClass::BelowMinUp);
         if memory.stays_below_min_up
             && memory.serving.is_some_and(is_short)
             && self.is_diverted(home, memory)
@@ -85,7 +88,7 @@ impl<'a> Pipeline<'a> {
         let best = self
             .pools
             .iter()
-            .filter_map(|pool| Some((*pool, self.classify(pool, memory)?)))
+            .filter_map(|pool| Some((*pool, self.classify_pool(pool, memory)?)))
             .filter(|(pool, class)| self.is_candidate(pool, *class, memory))
             .min_by_key(|(pool, class)| (*class, self.rank(pool, *class, memory)));
         Some(best.map_or(home, |(pool, _)| pool))
@@ -93,13 +96,13 @@ impl<'a> Pipeline<'a> {
 
     /// Stage 2. An ordinary standby is a candidate only while traffic is diverted. After a
     /// failure it first has to become the home pool, which is a change that the gates can hold.
-    fn is_candidate(&self, pool: &Pool, class: Class, memory: &Memory<'a>) -> bool {
+    fn is_candidate(&self, pool: &Pool, class: PoolHealthClass, memory: &Memory<'a>) -> bool {
         let mut in_use = memory.home.into_iter().chain(memory.serving);
-        memory.is_home(pool)
+        memory.is_home_pool(pool)
             || memory.is_serving(pool)
             || self.is_preferred(pool, Precedence::Failover)
             || self.is_preferred(pool, Precedence::Destination)
-            || matches!(class, Class::Avoided(_))
+            || matches!(class, PoolHealthClass::Avoided(_))
             || in_use.any(|pool| self.is_diverted(pool, memory))
     }
 
@@ -111,20 +114,20 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Stage 3.
-    fn classify(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Class> {
+    fn classify_pool(&self, pool: &Pool, memory: &Memory<'a>) -> Option<PoolHealthClass> {
         let is_usable = |endpoint: &Endpoint| self.is_usable(endpoint, memory);
-        let is_in_use = memory.is_home(pool) || memory.is_serving(pool);
-        if is_in_use && has_min_up(pool, is_usable) || self.is_up(pool, memory) {
-            return Some(Class::Up);
+        let is_in_use = memory.is_home_pool(pool) || memory.is_serving(pool);
+        if is_in_use && has_min_up(pool, is_usable) || self.is_pool_up(pool, memory) {
+            return Some(PoolHealthClass::Up);
         }
-        if self.was_up(pool, memory) {
-            return Some(Class::Stale);
+        if self.was_pool_up(pool, memory) {
+            return Some(PoolHealthClass::Stale);
         }
         if is_in_use && pool.endpoints.iter().any(is_usable) {
-            return Some(Class::BelowMinUp);
+            return Some(PoolHealthClass::BelowMinUp);
         }
         if self.has_no_verdicts() && has_min_up(pool, is_usable) {
-            return Some(Class::Unchecked);
+            return Some(PoolHealthClass::Unchecked);
         }
         pool.endpoints
             .iter()
@@ -132,16 +135,17 @@ impl<'a> Pipeline<'a> {
             .filter(|endpoint| is_in_use || self.last_verdict(&endpoint.name) == Verdict::Up)
             .filter_map(|endpoint| self.avoided.get(&endpoint.name).copied())
             .min()
-            .map(Class::Avoided)
+            .map(PoolHealthClass::Avoided)
     }
 
     /// Stage 4.
-    fn rank(&self, pool: &Pool, class: Class, memory: &Memory<'a>) -> Rank {
+    fn rank(&self, pool: &Pool, class: PoolHealthClass, memory: &Memory<'a>) -> Rank {
         Rank {
-            moves_to_avoided: matches!(class, Class::Avoided(_)) && !memory.is_serving(pool),
+            moves_to_avoided: matches!(class, PoolHealthClass::Avoided(_))
+                && !memory.is_serving(pool),
             override_rank: self.override_rank(pool),
-            is_not_home: !memory.is_home(pool),
-            is_not_incumbent: !self.is_incumbent(pool, memory),
+            is_not_home: !memory.is_home_pool(pool),
+            is_not_incumbent: !self.is_incumbent_pool(pool, memory),
             standby_rank: self.standby_rank(pool),
         }
     }
@@ -149,12 +153,13 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` for the serving pool, and for one whose drain has just ended.
     ///
     /// When the pin or preference that chose the serving pool ends, no pool has that claim.
-    fn is_incumbent(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
-        !self.has_choice_ended(memory) && (memory.is_serving(pool) || self.has_drain_ended(pool))
+    fn is_incumbent_pool(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+        !self.has_pool_override_ended(memory)
+            && (memory.is_serving(pool) || self.has_drain_ended(pool))
     }
 
     /// Returns `true` if the pin or preference that chose the serving pool has just ended.
-    pub(super) fn has_choice_ended(&self, memory: &Memory<'a>) -> bool {
+    pub(super) fn has_pool_override_ended(&self, memory: &Memory<'a>) -> bool {
         let chooses_serving = |record: &Intent| {
             matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
                 && memory.serving.is_some_and(|it| record.selector.covers_pool(&it.name))
@@ -166,7 +171,9 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if drains kept a pool below `min_up` until this decision.
     pub(super) fn has_drain_ended(&self, pool: &Pool) -> bool {
         let is_drained = |records: &[Intent]| {
-            !has_min_up(pool, |it| avoidance(records, &pool.name, &it.name).is_none())
+            !has_min_up(pool, |it| {
+                strongest_avoiding_intent(records, &pool.name, &it.name).is_none()
+            })
         };
         is_drained(self.inputs.previous.overrides) && !is_drained(self.inputs.overrides)
     }
@@ -210,7 +217,7 @@ impl<'a> Pipeline<'a> {
 
     /// Returns the first standby that is up.
     pub(super) fn first_up(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
-        self.standbys().find(|pool| self.is_up(pool, memory))
+        self.standbys().find(|pool| self.is_pool_up(pool, memory))
     }
 
     /// Returns `true` if a failback from the serving pool to this one would be an improvement.

@@ -42,7 +42,7 @@ impl<'a> Pipeline<'a> {
             main = Selection { active: main.active, basis: Basis::Healthy, ..Selection::default() };
             Ipv4
         } else if let Some(family) = self.missing_family(&main) {
-            let may_move = !self.is_lost_by_failure(family, memory);
+            let may_move = !self.has_family_failed(family, memory);
             memory.family_pool = self.family_pool(family, &main, memory, may_move);
             family
         } else {
@@ -132,7 +132,7 @@ impl<'a> Pipeline<'a> {
         memory.home?;
         let answered = self.previously_served(family).filter_map(|it| self.pool(Some(&it.pool)));
         let mut present = memory.family_pool.into_iter().chain(answered);
-        present.find(|pool| self.can_answer(pool, family, memory)).or_else(|| {
+        present.find(|pool| self.can_serve_family(pool, family, memory)).or_else(|| {
             // A held move to another region must not hold the move of the other family.
             let service_moves = main.active != self.inputs.previous.answer.active;
             let best = self.best_for(family, memory)?;
@@ -142,7 +142,7 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if a family lacks an answer because of failures, and not of an override or an
     /// edit. Giving it another pool is then a failover.
-    fn is_lost_by_failure(&self, family: AddressFamily, memory: &Memory<'a>) -> bool {
+    fn has_family_failed(&self, family: AddressFamily, memory: &Memory<'a>) -> bool {
         let previous = self.inputs.previous.answer;
         let mut served = self.previously_served(family).peekable();
         if served.peek().is_some() {
@@ -153,7 +153,9 @@ impl<'a> Pipeline<'a> {
         }
         let is_newly_declared = family == Ipv4
             && previous.separate(family).is_none()
-            && !self.all_members(family).any(|(_, endpoint)| memory.is_removed(endpoint));
+            && !self
+                .all_endpoints_in_family(family)
+                .any(|(_, endpoint)| memory.is_removed(endpoint));
         !is_newly_declared && previous.basis != Basis::AllDown && !previous.served.is_empty()
     }
 
@@ -189,7 +191,7 @@ impl<'a> Pipeline<'a> {
             && memory
                 .serving
                 .is_some_and(|pool| self.endpoints_in_family(pool, Ipv6).next().is_some())
-            && memory.family_pool.is_some_and(|pool| self.can_answer(pool, Ipv4, memory))
+            && memory.family_pool.is_some_and(|pool| self.can_serve_family(pool, Ipv4, memory))
     }
 
     /// Forgets the standby of IPv4 once it is not needed, so that a held IPv6 does not inherit it.
@@ -211,12 +213,14 @@ impl<'a> Pipeline<'a> {
                 && !self.is_excluded(&endpoint.name)
         };
         previous.answer.is_all_down_in(Ipv6)
-            && (previous.answer.family_pool().is_some() || self.all_members(Ipv6).any(was_usable))
+            && (previous.answer.family_pool().is_some()
+                || self.all_endpoints_in_family(Ipv6).any(was_usable))
     }
 
     /// Without a pool, IPv6 keeps only endpoints whose new address awaits its verdict.
     fn ipv6_last_resort(&self, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
-        let included = || self.all_members(Ipv6).filter(|(_, it)| !self.is_excluded(&it.name));
+        let included =
+            || self.all_endpoints_in_family(Ipv6).filter(|(_, it)| !self.is_excluded(&it.name));
         let unchecked: Vec<Served> = included()
             .filter(|(_, it)| self.is_in_reserve(it, memory) && self.was_served(it))
             .map(serve)
@@ -235,14 +239,14 @@ impl<'a> Pipeline<'a> {
         let may_move =
             !self.inputs.limits.confines_fail_open || self.previously_served(Ipv4).any(is_drained);
         let reachable = self
-            .all_members(Ipv4)
+            .all_endpoints_in_family(Ipv4)
             .filter(|(pool, endpoint)| may_move || is_serving(pool) || self.was_served(endpoint));
         let reachable: Vec<Member<'a>> = reachable.collect();
-        if let Some(answer) = self.ipv4_reserve(&reachable, memory) {
+        if let Some(answer) = self.ipv4_reserve_endpoints(&reachable, memory) {
             return answer;
         }
         // The all-down policy must not make a move that a gate holds.
-        if self.pools.iter().any(|pool| self.can_answer(pool, Ipv4, memory)) {
+        if self.pools.iter().any(|pool| self.can_serve_family(pool, Ipv4, memory)) {
             let kept = reachable.into_iter().filter(|(_, endpoint)| self.was_served(endpoint));
             return (kept.map(serve).collect(), Basis::AllDown);
         }
@@ -252,7 +256,7 @@ impl<'a> Pipeline<'a> {
             return (Vec::new(), Basis::AllDown);
         }
         if self.pin.is_none() {
-            let mut answer = self.all_down(memory.serving);
+            let mut answer = self.all_down_answer(memory.serving);
             answer.served.retain(|served| self.has_family(&served.address, Ipv4));
             if answer.refused || !answer.served.is_empty() {
                 return (answer.served, Basis::AllDown);
@@ -262,7 +266,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the best IPv4 endpoints that have not failed: the least avoided, and new ones last.
-    fn ipv4_reserve(
+    fn ipv4_reserve_endpoints(
         &self,
         reachable: &[Member<'a>],
         memory: &Memory<'a>,
@@ -318,7 +322,7 @@ impl<'a> Pipeline<'a> {
         members(pool).filter(move |(_, it)| is_allowed && self.has_family(&it.address, family))
     }
 
-    fn all_members(&self, family: AddressFamily) -> impl Iterator<Item = Member<'a>> {
+    fn all_endpoints_in_family(&self, family: AddressFamily) -> impl Iterator<Item = Member<'a>> {
         self.pools.iter().flat_map(move |pool| self.endpoints_in_family(pool, family))
     }
 
@@ -332,7 +336,7 @@ impl<'a> Pipeline<'a> {
             .filter(|(_, endpoint)| self.is_usable(endpoint, memory))
     }
 
-    fn can_answer(&self, pool: &'a Pool, family: AddressFamily, memory: &Memory<'a>) -> bool {
+    fn can_serve_family(&self, pool: &'a Pool, family: AddressFamily, memory: &Memory<'a>) -> bool {
         self.usable_endpoints_in_pool(pool, family, memory).next().is_some()
     }
 }

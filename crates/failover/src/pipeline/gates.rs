@@ -32,18 +32,18 @@ const EVERY_KIND: &[Kind] = &[NewEndpoint, WithinPool, Failover, BelowMinUp, Fai
 
 /// Each gate with the kinds of change that it holds. The first one that is closed is reported.
 const GATES: [(Gate, &[Kind]); 12] = [
-    (observe_mode, EVERY_KIND),
-    (pause, EVERY_KIND),
-    (manual_failback, &[Failback]),
-    (maintenance_window, &[Failback]),
-    (hold_down, &[Failback]),
-    (cooldown, &[Failback]),
-    (warm_up, &[WithinPool, Failover, BelowMinUp, Failback]),
-    (flap_damping, &[WithinPool]),
-    (service_budget, &[BelowMinUp, Failback]),
-    (cluster_budget, &[Failover, BelowMinUp, Failback]),
-    (approval, EVERY_KIND),
-    (removal_limit, EVERY_KIND),
+    (observe_mode_gate, EVERY_KIND),
+    (pause_gate, EVERY_KIND),
+    (manual_failback_gate, &[Failback]),
+    (maintenance_window_gate, &[Failback]),
+    (hold_down_gate, &[Failback]),
+    (cooldown_gate, &[Failback]),
+    (warm_up_gate, &[WithinPool, Failover, BelowMinUp, Failback]),
+    (flap_damping_gate, &[WithinPool]),
+    (service_budget_gate, &[BelowMinUp, Failback]),
+    (cluster_budget_gate, &[Failover, BelowMinUp, Failback]),
+    (approval_gate, EVERY_KIND),
+    (removal_limit_gate, EVERY_KIND),
 ];
 
 /// Returns why it is closed, and when it opens if it does so by itself.
@@ -89,7 +89,7 @@ impl<'a> Pipeline<'a> {
     ) {
         let Some((next, to)) = self.adopt_if_clients_unaffected(draft, next) else { return };
         let from = &draft.answer;
-        let cause = self.cause_of(draft, &to, motive);
+        let cause = self.change_cause(draft, &to, motive);
         let kind = self.classify_change(from, &to, motive);
         let is_exempt = self.inputs.limits.exempts_outages
             && cause == Some(Cause::Failed)
@@ -158,12 +158,12 @@ impl<'a> Pipeline<'a> {
             || self.records(IntentEffect::HoldAll).next().is_some()
     }
 
-    fn closed_until(&self, reason: BlockReason, until: Timestamp) -> GateBlock {
+    fn block_until(&self, reason: BlockReason, until: Timestamp) -> GateBlock {
         (self.inputs.now < until).then_some((reason, Some(until)))
     }
 
     /// Returns the end of a flapping endpoint's hold-down, unless it has passed.
-    fn damped_until(&self, endpoint: &Endpoint) -> Option<Timestamp> {
+    fn flap_damping_end(&self, endpoint: &Endpoint) -> Option<Timestamp> {
         let health = self.health(&endpoint.name);
         let until =
             health.up_since.unwrap_or(self.inputs.now) + self.inputs.spec.failover.hold_down;
@@ -185,7 +185,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns as many failed endpoints of an answer as the cluster's limit lets leave.
-    pub(super) fn affordable_removals<'s>(
+    pub(super) fn removals_within_budget<'s>(
         &self,
         answer: &'s Selection,
     ) -> BTreeSet<&'s EndpointName> {
@@ -215,22 +215,22 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn observe_mode(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn observe_mode_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let is_observed = pipeline.inputs.spec.failover.mode == Mode::Observe;
     is_observed.then_some((BlockReason::ObserveMode, None))
 }
 
-fn pause(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn pause_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let until = pipeline.records(IntentEffect::HoldAll).map(|record| record.expiry).max()?;
     Some((BlockReason::Paused, until))
 }
 
-fn manual_failback(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn manual_failback_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let is_manual = pipeline.inputs.spec.failover.failback == spec::Failback::Manual;
     is_manual.then_some((BlockReason::ManualFailback, None))
 }
 
-fn maintenance_window(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn maintenance_window_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let (ChangeMotive::Recovery { pool, .. } | ChangeMotive::Failback { pool, .. }) = change.motive
     else {
         return None;
@@ -241,33 +241,33 @@ fn maintenance_window(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock
 }
 
 /// The destination must have been up for `hold_down`.
-fn hold_down(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn hold_down_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let up_since = match change.motive {
         ChangeMotive::Recovery { endpoint, .. } => pipeline.health(&endpoint.name).up_since,
         ChangeMotive::Failback { up_since, .. } => up_since,
         _ => return None,
     };
     let until = up_since.unwrap_or(pipeline.inputs.now) + pipeline.inputs.spec.failover.hold_down;
-    pipeline.closed_until(BlockReason::HoldDown, until)
+    pipeline.block_until(BlockReason::HoldDown, until)
 }
 
 /// The last automatic move must be `cooldown` ago.
-fn cooldown(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn cooldown_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
     let last_move = *pipeline.inputs.previous.moves.last()?;
-    pipeline.closed_until(BlockReason::Cooldown, last_move + pipeline.inputs.spec.failover.cooldown)
+    pipeline.block_until(BlockReason::Cooldown, last_move + pipeline.inputs.spec.failover.cooldown)
 }
 
-fn warm_up(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
-    pipeline.closed_until(BlockReason::WarmUp, pipeline.inputs.limits.warm_up_until)
+fn warm_up_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+    pipeline.block_until(BlockReason::WarmUp, pipeline.inputs.limits.warm_up_until)
 }
 
 /// A flapping endpoint waits for its hold-down, unless most of its healthy peers would be waiting.
 ///
 /// Its peers are the endpoints of its pool with its address families. Where all pools serve, an
 /// endpoint that is alone in its pool is counted with the other pools, or it would never wait.
-fn flap_damping(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let ChangeMotive::Recovery { pool, endpoint } = change.motive else { return None };
-    let until = pipeline.damped_until(endpoint)?;
+    let until = pipeline.flap_damping_end(endpoint)?;
     let spec = pipeline.inputs.spec;
     let counts_all_pools = spec.policy != Policy::Failover && pool.endpoints.len() == 1;
     let has_same_families = |peer: &&Endpoint| {
@@ -286,27 +286,27 @@ fn flap_damping(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
         .collect();
     let waiting = healthy
         .iter()
-        .filter(|peer| change.memory.is_removed(peer) && pipeline.damped_until(peer).is_some());
+        .filter(|peer| change.memory.is_removed(peer) && pipeline.flap_damping_end(peer).is_some());
     (waiting.count() * 2 <= healthy.len()).then_some((BlockReason::HoldDown, Some(until)))
 }
 
 /// The service may move `max_moves` times per window. A failback leaves room for the next failover.
-fn service_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn service_budget_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let rules = &pipeline.inputs.spec.failover;
     let reserved = usize::from(change.kind == Failback);
     let allowed = usize::from(rules.max_moves).saturating_sub(reserved).max(1);
     let oldest_counted = *pipeline.inputs.previous.moves.iter().nth_back(allowed - 1)?;
-    pipeline.closed_until(BlockReason::ServiceBudget, oldest_counted + rules.window)
+    pipeline.block_until(BlockReason::ServiceBudget, oldest_counted + rules.window)
 }
 
-fn cluster_budget(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn cluster_budget_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let until = pipeline.inputs.limits.budget_full_until?;
     (!change.is_exempt).then_some((BlockReason::GroupBudget, Some(until)))
 }
 
 /// Any change of pool can need an operator: for the mode, a plan, a safety rule, another region or
 /// a lack of headroom.
-fn approval(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn approval_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let Change { from, to, .. } = change;
     let limits = &pipeline.inputs.limits;
     let [source, destination] = from.pool_move(to)?;
@@ -328,7 +328,7 @@ fn approval(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
 }
 
 /// The removal budget and the panic threshold keep failed endpoints beside ones that work.
-fn removal_limit(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn removal_limit_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
     let room = pipeline.inputs.limits.removals?;
     let is_held = pipeline.counted_removals(change.from, change.to) > 0
         && change.from.served.iter().any(|served| !pipeline.has_failed(&served.endpoint))

@@ -32,11 +32,11 @@ pub fn apply_overrides(
     }
     for (pool, endpoint) in spec.endpoints() {
         let Some(health) = health.get_mut(&endpoint.name) else { continue };
-        health.drained = avoidance(overrides, &pool.name, &endpoint.name).is_some();
+        health.drained = strongest_avoiding_intent(overrides, &pool.name, &endpoint.name).is_some();
         for record in overrides.iter().filter(|it| it.selector.covers(&pool.name, &endpoint.name)) {
-            if record.applies(IntentEffect::ForceDown) {
+            if record.has_active_effect(IntentEffect::ForceDown) {
                 health.forced = Some(Verdict::Down);
-            } else if record.applies(IntentEffect::ForceUp) {
+            } else if record.has_active_effect(IntentEffect::ForceUp) {
                 health.forced = Some(Verdict::Up);
                 health.up_since = Some(health.up_since.unwrap_or(record.start).min(record.start));
             }
@@ -45,16 +45,16 @@ pub fn apply_overrides(
 }
 
 /// Returns the strongest record that avoids an endpoint.
-pub fn avoidance<'a>(
+pub fn strongest_avoiding_intent<'a>(
     overrides: &'a [Intent],
     pool: &PoolName,
     endpoint: &EndpointName,
 ) -> Option<&'a Intent> {
     overrides
         .iter()
-        .filter(|record| record.applies(IntentEffect::Avoid))
+        .filter(|record| record.has_active_effect(IntentEffect::Avoid))
         .filter(|record| record.selector.covers(pool, endpoint))
-        .filter(|record| record.cancelled_by(overrides, pool, endpoint).is_none())
+        .filter(|record| record.cancelling_intent(overrides, pool, endpoint).is_none())
         .max_by_key(|record| record.precedence())
 }
 
@@ -73,7 +73,7 @@ pub(super) fn avoided_endpoints<'a>(
     for (pool, endpoint) in inputs.spec.endpoints() {
         let is_drained = inputs.health.get(&endpoint.name).is_some_and(|health| health.drained);
         if is_drained || shared.is_some_and(|shared| shared.name == pool.name) {
-            let record = avoidance(inputs.overrides, &pool.name, &endpoint.name);
+            let record = strongest_avoiding_intent(inputs.overrides, &pool.name, &endpoint.name);
             let strength = record.map_or(Precedence::Automatic, Intent::precedence);
             avoided.insert(&endpoint.name, strength);
         }
@@ -129,14 +129,14 @@ impl Pipeline<'_> {
     }
 
     /// Returns `true` if a pool has enough usable endpoints that are up by fresh verdicts.
-    pub(super) fn is_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+    pub(super) fn is_pool_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
         has_min_up(pool, |it| {
             self.is_usable(it, memory) && self.health(&it.name).verdict() == Verdict::Up
         })
     }
 
-    /// Like [`Self::is_up`], but stale verdicts count too.
-    pub(super) fn was_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+    /// Like [`Self::is_pool_up`], but stale verdicts count too.
+    pub(super) fn was_pool_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
         has_min_up(pool, |it| {
             self.is_usable(it, memory) && self.last_verdict(&it.name) == Verdict::Up
         })

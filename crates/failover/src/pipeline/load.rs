@@ -48,7 +48,7 @@ impl Memory<'_> {
 }
 
 impl<'a> Pipeline<'a> {
-    fn spills(&self) -> bool {
+    fn is_spillover_enabled(&self) -> bool {
         self.inputs.spec.failover.without_headroom.spills()
     }
 
@@ -57,9 +57,9 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Drops the lowered weights and spills that an edit has ended.
-    pub(super) fn drop_undeclared_load(&self, memory: &mut Memory<'a>) {
+    pub(super) fn drop_obsolete_load_limits(&self, memory: &mut Memory<'a>) {
         memory.lowered.retain(|name, _| self.weight_limit(name).is_some());
-        memory.spill_pools.retain(|_| self.spills());
+        memory.spill_pools.retain(|_| self.is_spillover_enabled());
         if self.inputs.spec.failover.without_headroom != WithoutHeadroom::SpillReported {
             memory.spill_capacities.clear();
         }
@@ -69,17 +69,17 @@ impl<'a> Pipeline<'a> {
     pub(super) fn rebalance(&self, draft: &mut Draft<'a>) {
         let memory = &draft.memory;
         let is_fit = |pool: &Pool| match memory.spill_pools.contains(&pool.name) {
-            true => self.was_up(pool, memory),
-            false => self.is_up(pool, memory),
+            true => self.was_pool_up(pool, memory),
+            false => self.is_pool_up(pool, memory),
         };
-        let fit = self.pools.iter().filter(|pool| self.spills() && is_fit(pool));
+        let fit = self.pools.iter().filter(|pool| self.is_spillover_enabled() && is_fit(pool));
         let degraded = self.inputs.health.iter().filter(|(_, it)| it.weight_percent.is_some());
         let limits =
             degraded.filter_map(|(name, _)| self.weight_limit(name).map(|it| (name.clone(), it)));
         let mut next = memory.clone();
         next.spill_pools = fit.map(|pool| pool.name.clone()).collect();
         next.lowered = limits.collect();
-        let reported = self.inputs.capacities.iter().filter(|_| self.spills());
+        let reported = self.inputs.capacities.iter().filter(|_| self.is_spillover_enabled());
         next.spill_capacities = reported.map(|(pool, it)| (pool.clone(), it.percent)).collect();
         self.propose(draft, next, ChangeMotive::Load);
     }
@@ -97,7 +97,7 @@ impl<'a> Pipeline<'a> {
         if answer.basis == Basis::AllDown {
             return answer;
         }
-        if let Some(served) = self.spill(&answer, memory) {
+        if let Some(served) = self.endpoints_with_spill(&answer, memory) {
             return Selection { served, basis: Basis::Spill, ..answer };
         }
         memory.lower_weights(&mut answer.served);
@@ -105,7 +105,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Fills the serving pool and then later ones, so that a spill never anticipates a failback.
-    fn spill(&self, answer: &Selection, memory: &Memory<'a>) -> Option<Vec<Served>> {
+    fn endpoints_with_spill(&self, answer: &Selection, memory: &Memory<'a>) -> Option<Vec<Served>> {
         let serving = memory.serving.filter(|_| !memory.spill_pools.is_empty())?;
         let is_planned = self.pools.iter().any(|pool| self.is_preferred(pool, Precedence::Plan));
         if is_planned || self.pin.is_some() || self.share.is_some() || answer.family.is_some() {

@@ -36,7 +36,7 @@ fn name_of(pool: Option<&Pool>) -> Option<&PoolName> {
 }
 
 impl Memory<'_> {
-    pub(super) fn admission_of(&self, endpoint: &Endpoint) -> Admission {
+    pub(super) fn endpoint_admission(&self, endpoint: &Endpoint) -> Admission {
         self.admission.get(&endpoint.name).copied().unwrap_or(Admission::New)
     }
 
@@ -45,14 +45,14 @@ impl Memory<'_> {
     }
 
     pub(super) fn is_admitted(&self, endpoint: &Endpoint) -> bool {
-        self.admission_of(endpoint) == Admission::In
+        self.endpoint_admission(endpoint) == Admission::In
     }
 
     pub(super) fn is_removed(&self, endpoint: &Endpoint) -> bool {
-        self.admission_of(endpoint) == Admission::Out
+        self.endpoint_admission(endpoint) == Admission::Out
     }
 
-    pub(super) fn is_home(&self, pool: &Pool) -> bool {
+    pub(super) fn is_home_pool(&self, pool: &Pool) -> bool {
         name_of(self.home) == Some(&pool.name)
     }
 

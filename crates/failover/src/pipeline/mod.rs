@@ -49,7 +49,7 @@ use crate::quorum::Verdict;
 use crate::removals::RemovalRoom;
 use crate::selection::{Automatic, Blocked, Decision, Families};
 pub use choose::pin_in_force;
-pub use health::{apply_overrides, avoidance};
+pub use health::{apply_overrides, strongest_avoiding_intent};
 use memory::Memory;
 
 /// Most passes over the changes. One change can enable another, as a recovery does a failover.
@@ -118,10 +118,10 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
     let mut draft = pipeline.follow_overrides_and_edits();
     let settled = (0..MAX_PASSES).any(|_| {
         let before = draft.memory.clone();
-        pipeline.follow_health(&mut draft);
+        pipeline.propose_health_changes(&mut draft);
         draft.memory == before
     });
-    pipeline.conclude(draft, settled)
+    pipeline.finish_decision(draft, settled)
 }
 
 /// The inputs, with what several stages derive from them.
@@ -195,6 +195,6 @@ impl<'a> Pipeline<'a> {
     }
 
     fn records(&self, effect: IntentEffect) -> impl Iterator<Item = &'a Intent> {
-        self.inputs.overrides.iter().filter(move |record| record.applies(effect))
+        self.inputs.overrides.iter().filter(move |record| record.has_active_effect(effect))
     }
 }

@@ -13,7 +13,7 @@ use crate::selection::Decision;
 
 impl<'a> Pipeline<'a> {
     /// Returns the cause of a change; `None` if it only completes an override or an edit.
-    pub(super) fn cause_of(
+    pub(super) fn change_cause(
         &self,
         draft: &Draft<'a>,
         to: &Selection,
@@ -38,7 +38,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    pub(super) fn conclude(&self, mut draft: Draft<'a>, settled: bool) -> Decision {
+    pub(super) fn finish_decision(&self, mut draft: Draft<'a>, settled: bool) -> Decision {
         let previous = self.inputs.previous;
         let has_new_load = previous.memory.lowered != draft.memory.lowered
             || previous.memory.spill_pools != draft.memory.spill_pools
@@ -48,7 +48,7 @@ impl<'a> Pipeline<'a> {
         }
         let limit = self.inputs.limits.removals;
         Decision {
-            steps: self.steps(&draft),
+            steps: self.explanation_steps(&draft),
             removed: limit.map_or(0, |_| self.counted_removals(previous.answer, &draft.answer)),
             automatic: draft.memory.into_stored(),
             selection: draft.answer,
@@ -59,7 +59,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    fn steps(&self, draft: &Draft<'a>) -> Vec<Step> {
+    fn explanation_steps(&self, draft: &Draft<'a>) -> Vec<Step> {
         let spec = self.inputs.spec;
         let mut steps = Vec::new();
         if let Some((pin, pool)) = pin_in_force(spec, self.inputs.overrides)
@@ -67,7 +67,7 @@ impl<'a> Pipeline<'a> {
         {
             steps.push(Step::Pinned { pool: pool.name.clone(), order });
         }
-        steps.extend(self.pools.iter().map(|pool| self.pool_step(pool, &draft.memory)));
+        steps.extend(self.pools.iter().map(|pool| self.explain_pool(pool, &draft.memory)));
         let wanted = draft.blocked.as_ref().map_or(&draft.answer, |blocked| &blocked.wanted);
         if wanted.basis == Basis::AllDown {
             steps.push(Step::AllDown { policy: spec.failover.all_down.clone() });
@@ -81,7 +81,7 @@ impl<'a> Pipeline<'a> {
         steps
     }
 
-    fn pool_step(&self, pool: &Pool, memory: &Memory<'a>) -> Step {
+    fn explain_pool(&self, pool: &Pool, memory: &Memory<'a>) -> Step {
         let mut up = 0;
         let mut held = 0;
         let mut out = 0;

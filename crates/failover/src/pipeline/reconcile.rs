@@ -20,12 +20,13 @@ impl<'a> Pipeline<'a> {
     pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
         let previous = self.inputs.previous.answer;
         let mut memory = self.without_unserved_failures(&self.carry_over_memory(), previous);
-        memory.stays_below_min_up = self.was_below_min_up() && !self.is_redirected(&memory);
+        memory.stays_below_min_up =
+            self.was_below_min_up() && !self.is_redirected_by_overrides(&memory);
         if self.inputs.spec.policy == Policy::Failover {
             memory.home = self.home_pool(&memory);
         }
         if self.inputs.is_edited {
-            self.drop_undeclared_load(&mut memory);
+            self.drop_obsolete_load_limits(&mut memory);
             self.replace_removed_endpoints(&mut memory);
         }
         self.release_ipv4_standby(previous, &mut memory);
@@ -45,7 +46,7 @@ impl<'a> Pipeline<'a> {
     /// Returns the previous memory for the declared endpoints, without a home pool.
     fn carry_over_memory(&self) -> Memory<'a> {
         let Previous { memory: stored, answer, .. } = self.inputs.previous;
-        let is_replaced = self.is_replaced();
+        let is_replaced = self.is_down_service_replaced();
         let admissions = self.inputs.spec.endpoints().map(|(_, endpoint)| {
             let admission = match stored.admission.get(&endpoint.name) {
                 _ if is_replaced => Admission::In,
@@ -81,13 +82,14 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if the overrides now choose another pool, or free the only standbys.
     ///
     /// Any other change leaves a failover that a gate holds as it is.
-    fn is_redirected(&self, memory: &Memory<'a>) -> bool {
+    fn is_redirected_by_overrides(&self, memory: &Memory<'a>) -> bool {
         let before = self.inputs.previous.overrides;
         let has_new_target = self.records(IntentEffect::Prefer).any(|it| !before.contains(it));
-        let mut standbys = self.pools.iter().filter(|pool| self.is_up(pool, memory)).peekable();
+        let mut standbys =
+            self.pools.iter().filter(|pool| self.is_pool_up(pool, memory)).peekable();
         let has_first_standby =
             standbys.peek().is_some() && standbys.all(|pool| self.has_drain_ended(pool));
-        has_new_target || has_first_standby || self.has_choice_ended(memory)
+        has_new_target || has_first_standby || self.has_pool_override_ended(memory)
     }
 
     /// Returns `true` if endpoints are served unchecked, so that a new service resolves at once.
@@ -99,7 +101,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns `true` if an edit has replaced everything in a service that was down.
-    fn is_replaced(&self) -> bool {
+    fn is_down_service_replaced(&self) -> bool {
         let is_open = |pool: &Pool| pool.endpoints.iter().any(|it| !self.is_excluded(&it.name));
         self.inputs.is_edited
             && self.inputs.previous.answer.basis == Basis::AllDown
@@ -117,13 +119,14 @@ impl<'a> Pipeline<'a> {
 
     /// Returns the previous home pool, unless it is gone or a pin has led back to a better one.
     fn home_pool(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
-        if self.inputs.is_edited && (self.is_new_service() || self.is_replaced()) {
+        if self.inputs.is_edited && (self.is_new_service() || self.is_down_service_replaced()) {
             return self.preferred_pool();
         }
         let previous = self.pool(self.inputs.previous.memory.active.as_ref());
         let previous = previous.filter(|pool| !pool.endpoints.is_empty());
-        let pinned = self.pin.filter(|pool| self.is_up(pool, memory));
-        let is_viable = |it: &&Pool| Self::awaits_verdicts(it, memory) || self.is_up(it, memory);
+        let pinned = self.pin.filter(|pool| self.is_pool_up(pool, memory));
+        let is_viable =
+            |it: &&Pool| Self::awaits_verdicts(it, memory) || self.is_pool_up(it, memory);
         previous
             .into_iter()
             .chain(pinned)
@@ -151,8 +154,8 @@ impl<'a> Pipeline<'a> {
             }
         } else if self.inputs.previous.answer.basis != Basis::AllDown {
             for (pool, endpoint) in self.inputs.spec.endpoints() {
-                let is_needed = memory.home.is_none() || memory.is_home(pool);
-                if is_needed && memory.admission_of(endpoint) == Admission::New {
+                let is_needed = memory.home.is_none() || memory.is_home_pool(pool);
+                if is_needed && memory.endpoint_admission(endpoint) == Admission::New {
                     memory.set_admission(&endpoint.name, Admission::In);
                 }
             }
@@ -166,7 +169,7 @@ impl<'a> Pipeline<'a> {
         let declared = EndpointIndex::new(self.inputs.spec);
         let is_gone = |served: &Served| {
             declared.get(&served.endpoint).is_none_or(|(pool, endpoint)| {
-                pool.name != served.pool || memory.admission_of(endpoint) == Admission::New
+                pool.name != served.pool || memory.endpoint_admission(endpoint) == Admission::New
             })
         };
         self.inputs.previous.answer.served.iter().any(is_gone)

@@ -45,24 +45,24 @@ impl<'a> Pipeline<'a> {
         let only_pool = self.pin.or(memory.serving);
         let pools = only_pool.map_or(&self.inputs.spec.pools[..], core::slice::from_ref);
         let alive = pools.iter().flat_map(members).filter(|(_, it)| self.is_alive(it, memory));
-        let mut served = self.least_avoided(alive.collect());
+        let mut served = self.least_avoided_endpoints(alive.collect());
         if served.is_empty() {
             served.extend(self.pin.into_iter().flat_map(members).map(serve));
         }
         let answer = if served.is_empty() {
-            self.all_down(memory.serving)
+            self.all_down_answer(memory.serving)
         } else {
             let basis = self.basis(&served, memory);
             selection(memory.serving, served, basis)
         };
-        self.with_share(answer, memory)
+        self.apply_traffic_share(answer, memory)
     }
 
     /// Returns the endpoints that are not avoided, or else those that are avoided least.
     ///
     /// Of avoided ones, those in the answer come first: an operator who drains the last endpoint
     /// does not want another drained one back.
-    pub(super) fn least_avoided(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
+    pub(super) fn least_avoided_endpoints(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
         let separate = self.inputs.previous.answer.family_index();
         let avoidance = |(_, endpoint): &Member<'_>| {
             let strength = self.avoided.get(&endpoint.name)?;
@@ -96,7 +96,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Gives a pool its share if it has `min_up` endpoints, and everything if the rest has none.
-    fn with_share(&self, rest: Selection, memory: &Memory<'a>) -> Selection {
+    fn apply_traffic_share(&self, rest: Selection, memory: &Memory<'a>) -> Selection {
         let Some((pool, percent)) = self.share else { return rest };
         let can_serve = |it: &Endpoint| self.is_alive(it, memory) && !self.health(&it.name).drained;
         let shared: Vec<Served> =
@@ -116,7 +116,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the answer of the all-down policy. Only `fail_closed` leaves it empty.
-    pub(super) fn all_down(&self, serving: Option<&'a Pool>) -> Selection {
+    pub(super) fn all_down_answer(&self, serving: Option<&'a Pool>) -> Selection {
         let spec = self.inputs.spec;
         let of_pool = |pool: Option<&'a Pool>| pool.into_iter().flat_map(members).collect();
         let last_good = || {

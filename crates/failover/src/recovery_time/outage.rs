@@ -57,7 +57,8 @@ impl SiteOutage {
     /// Predicts how long clients are without a service, as [`predict`] does for a lone failure.
     pub fn predict(self, service: &Service, old_ttl: Duration, group: GroupTimes) -> Recovery {
         let mut recovery = predict(service, old_ttl, group);
-        let checks = service.required_checks().map(|check| (self.detection(check, group), check));
+        let checks =
+            service.required_checks().map(|check| (self.detection_time(check, group), check));
         if let Some((worst, check)) = checks.max_by_key(|(worst, _)| *worst) {
             // Observers keep probing while a new leader takes over.
             recovery.terms[0].worst = worst.max(self.takeover);
@@ -81,7 +82,7 @@ impl SiteOutage {
     }
 
     /// Assumes that no probes overlap, as when errors arrive just before the timeout.
-    fn detection(self, check: &Check, group: GroupTimes) -> Duration {
+    fn detection_time(self, check: &Check, group: GroupTimes) -> Duration {
         let declared = detection(check).worst;
         if matches!(check.kind, CheckKind::Heartbeat(_)) {
             return declared;

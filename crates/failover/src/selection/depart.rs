@@ -40,7 +40,7 @@ impl Selector<'_> {
     /// Removes as many dead endpoints as the group's budget has room for, if not all of them fit.
     fn remove_within_budget(&self, draft: &mut DraftDecision, cause: Option<Cause>) {
         let Some(room) = self.inputs.guide.room else { return };
-        let used = self.count_removed(self.inputs.current, &draft.selection);
+        let used = self.count_removed_endpoints(self.inputs.current, &draft.selection);
         let served = draft.selection.served.iter().map(|entry| &entry.endpoint);
         let dead = served.filter(|name| is_failing(self.health(name), self.health(name).known()));
         let leaving: BTreeSet<&EndpointName> =

@@ -136,7 +136,7 @@ impl Selector<'_> {
             self.inputs.families.is_some()
                 && awaiting.is_some()
                 && self.inputs.current.basis != Basis::AllDown
-                && (self.inputs.guide.hold.or(self.blocked_by_operator()).is_some()
+                && (self.inputs.guide.hold.or(self.operator_gate()).is_some()
                     || self.is_in_forbidden_region(up))
         };
         if active.is_some()

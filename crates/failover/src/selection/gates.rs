@@ -14,7 +14,7 @@ use crate::decision::{Basis, BlockReason, Selection, Served};
 
 impl Selector<'_> {
     /// Checks the brakes that operators set: observe mode and pause.
-    pub(super) fn blocked_by_operator(&self) -> Option<BlockWithExpiry> {
+    pub(super) fn operator_gate(&self) -> Option<BlockWithExpiry> {
         if self.inputs.spec.failover.mode == Mode::Observe {
             return Some((BlockReason::ObserveMode, None));
         }
@@ -32,7 +32,7 @@ impl Selector<'_> {
         reserve: usize,
     ) -> Option<BlockWithExpiry> {
         let brakes = &self.inputs.brakes;
-        if let Some(held) = self.blocked_by_operator() {
+        if let Some(held) = self.operator_gate() {
             return Some(held);
         }
         if brakes.at < brakes.warm_up_until {
@@ -75,14 +75,14 @@ impl Selector<'_> {
     /// Checks the group's brakes on removals, for a step of this decision.
     pub(super) fn removal_gate(&self, from: &Selection, to: &Selection) -> Option<BlockWithExpiry> {
         let room = self.inputs.guide.room?;
-        let is_exempt = self.count_removed(from, to) == 0
+        let is_exempt = self.count_removed_endpoints(from, to) == 0
             || from.served.iter().all(|entry| self.has_failed(entry))
-            || self.count_removed(self.inputs.current, to) <= room.endpoints;
+            || self.count_removed_endpoints(self.inputs.current, to) <= room.endpoints;
         (!is_exempt).then_some((room.brake, room.until))
     }
 
     /// Returns the number of dead endpoints that a change removes from an answer that goes on.
-    pub(super) fn count_removed(&self, from: &Selection, to: &Selection) -> usize {
+    pub(super) fn count_removed_endpoints(&self, from: &Selection, to: &Selection) -> usize {
         if from.pool_move(to).is_some() || [from.basis, to.basis].contains(&Basis::AllDown) {
             return 0;
         }
@@ -123,7 +123,7 @@ impl Selector<'_> {
     pub(super) fn return_gate(&self, up_since: Option<Timestamp>) -> Option<BlockWithExpiry> {
         let rules = &self.inputs.spec.failover;
         let at = self.inputs.brakes.at;
-        if let Some(held) = self.blocked_by_operator() {
+        if let Some(held) = self.operator_gate() {
             return Some(held);
         }
         let hold_down_end = up_since.unwrap_or(at) + rules.hold_down;

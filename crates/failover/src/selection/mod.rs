@@ -271,8 +271,10 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
         }
     }
     selector.set_cause_to_load(&mut draft);
-    let removed =
-        inputs.guide.room.map_or(0, |_| selector.count_removed(inputs.current, &draft.selection));
+    let removed = inputs
+        .guide
+        .room
+        .map_or(0, |_| selector.count_removed_endpoints(inputs.current, &draft.selection));
     let steps = selector.without_share().explanation(&draft);
     let DraftDecision { automatic, selection, cause, blocked, recheck, .. } = draft;
     Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed }

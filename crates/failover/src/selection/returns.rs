@@ -91,7 +91,7 @@ impl Selector<'_> {
         }
         let since = self.health(&endpoint.name).up_since;
         if admission == Some(Admission::New) {
-            self.try_change(draft, next, Cause::Judged, |_| self.blocked_by_operator());
+            self.try_change(draft, next, Cause::Judged, |_| self.operator_gate());
         } else if is_rescue {
             self.try_change(draft, next, Cause::Recovered, |scope| self.departure_gate(scope, 0));
         } else {
@@ -179,7 +179,7 @@ impl Selector<'_> {
     fn failback_gate(&self, pool: &Pool, since: Option<Timestamp>) -> Option<BlockWithExpiry> {
         let is_manual = self.inputs.spec.failover.failback == Failback::Manual;
         let held =
-            self.blocked_by_operator().or(is_manual.then_some((BlockReason::ManualFailback, None)));
+            self.operator_gate().or(is_manual.then_some((BlockReason::ManualFailback, None)));
         held.or_else(|| self.maintenance_gate(pool)).or_else(|| self.return_gate(since))
     }
 

@@ -19,7 +19,7 @@ use crate::service_sets::{SetBuilder, WEIGHT_SCALE};
 impl LazyServing {
     /// Gives traffic to exactly those endpoints and addresses that some client gets from `builder`.
     #[must_use]
-    pub fn matching_dns(self, builder: &SetBuilder<'_>, answered: &[Served]) -> Self {
+    pub fn align_with_dns(self, builder: &SetBuilder<'_>, answered: &[Served]) -> Self {
         let any_family = builder.reachable_endpoints(answered, None);
         let ipv4 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv4));
         let ipv6 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv6));
@@ -82,7 +82,7 @@ impl Serving {
     }
 
     /// Returns the records of the pools that get at least half as much traffic as the largest.
-    fn major_records(&self) -> BTreeSet<RecordData> {
+    fn high_traffic_records(&self) -> BTreeSet<RecordData> {
         let largest = self.pools.iter().map(ServingPool::weight).max().unwrap_or_default();
         let pools = self.pools.iter().filter(|pool| pool.weight() * 2 >= largest);
         let served = pools.flat_map(|pool| &pool.endpoints).filter(|endpoint| endpoint.weight > 0);
@@ -114,10 +114,10 @@ impl NameAnswers {
     ///
     /// Plain records share traffic equally, so the minor pool of a ramp or spill is left out: a shift
     /// of 1% would otherwise become one of 50%. A name has only one CNAME.
-    pub fn plain_records(&self, set: &RecordSet, policy: &Policy) -> Vec<RecordData> {
+    pub fn unweighted_records(&self, set: &RecordSet, policy: &Policy) -> Vec<RecordData> {
         let mut shares = self.record_shares(set);
         if let Some(serving) = self.serving.as_ref().filter(|_| *policy == Policy::Failover) {
-            let major = serving.get().major_records();
+            let major = serving.get().high_traffic_records();
             // An address family that only a minor pool has keeps its records.
             if set.pick != Pick::All && shares.iter().any(|(data, _)| major.contains(data)) {
                 shares.retain(|(data, _)| major.contains(data));
@@ -153,7 +153,7 @@ mod tests {
         let latencies = Latencies::default();
         let builder = SetBuilder::new(spec, &hosts, Duration::from_secs(30), &latencies);
         let serving = LazyServing::from(Serving::of(spec, &Selection::default(), &served, &hosts));
-        let serving = Some(serving.matching_dns(&builder, &served));
+        let serving = Some(serving.align_with_dns(&builder, &served));
         NameAnswers::new(
             NameTerms { serving, ..NameTerms::default() },
             builder.sets(&served).into(),
@@ -173,7 +173,7 @@ mod tests {
             let answers = answers(&spec);
             let serving = answers.serving.as_ref().expect("a service").get();
             assert!(serving.served().map(|(pool, _)| pool.name.as_str()).eq(["us"]));
-            let records = answers.plain_records(&answers.sets.all()[0], &spec.policy);
+            let records = answers.unweighted_records(&answers.sets.all()[0], &spec.policy);
             assert_eq!(records, [address_data(&spec.pools[1].endpoints[0].address)]);
         }
     }

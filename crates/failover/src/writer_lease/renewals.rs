@@ -39,7 +39,7 @@ impl RenewalLog {
     pub const MAX_HOLDERS: usize = 65_536;
 
     /// Records that this process has won the election of a term.
-    pub fn lead(&mut self, term: u64, now: Duration) {
+    pub fn record_election_win(&mut self, term: u64, now: Duration) {
         if self.term < Some(term) {
             self.term = Some(term);
             self.renew_all(now);
@@ -57,7 +57,7 @@ impl RenewalLog {
 
     /// Returns the ages of all renewals, given the term that a quorum has confirmed.
     pub fn ages(&mut self, confirmed_term: u64, now: Duration) -> RenewalAges {
-        self.lead(confirmed_term, now);
+        self.record_election_win(confirmed_term, now);
         RenewalAges { log: self.clone(), taken_at: now }
     }
 

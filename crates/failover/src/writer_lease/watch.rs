@@ -55,7 +55,7 @@ struct Seen {
 }
 
 impl Seen {
-    fn expires(&self) -> Duration {
+    fn expiry_time(&self) -> Duration {
         self.renewed.values().copied().max().unwrap_or(self.since) + self.wait
     }
 }
@@ -121,15 +121,15 @@ impl LeaseWatch {
         self.known = all.clone();
     }
 
-    /// Returns `true` if [`Self::count_from`] could shorten a wait.
-    pub fn lacks_renewals(&self) -> bool {
+    /// Returns `true` if [`Self::apply_renewal_ages`] could shorten a wait.
+    pub fn needs_renewal_ages(&self) -> bool {
         self.open.values().any(|seen| seen.lacks_renewals)
     }
 
     /// Counts the leases of the known withdrawals from their last renewals.
     ///
     /// `ages` must have been requested after the last [`Self::see`], and `now` read after that.
-    pub fn count_from(&mut self, ages: &RenewalAges, now: Duration) {
+    pub fn apply_renewal_ages(&mut self, ages: &RenewalAges, now: Duration) {
         for seen in self.open.values_mut().filter(|seen| seen.lacks_renewals) {
             seen.lacks_renewals = false;
             for (holder, renewed) in &mut seen.renewed {
@@ -147,7 +147,7 @@ impl LeaseWatch {
 
     /// Returns the withdrawn grants under which nobody holds a lease any more.
     pub fn to_expire(&self, now: Duration) -> Vec<GrantKey> {
-        self.select(|seen| seen.expires() <= now)
+        self.select(|seen| seen.expiry_time() <= now)
     }
 
     /// Records that the group knows of an expiry. It is told again if the withdrawal goes on.
@@ -163,7 +163,7 @@ impl LeaseWatch {
 
     /// Returns the next time at which something is due; expiries are due only for a leader.
     pub fn next(&self, leads: bool) -> Option<Duration> {
-        let due = |seen: &Seen| [self.acknowledges_at(seen), leads.then(|| seen.expires())];
+        let due = |seen: &Seen| [self.acknowledges_at(seen), leads.then(|| seen.expiry_time())];
         self.open.values().flat_map(due).flatten().min()
     }
 

@@ -14,7 +14,7 @@ use super::{Digest, TargetState};
 
 impl Digest {
     /// Repeats the opinions on a service that its status does not show for `observer`.
-    pub fn repeat_unrecorded(&self, status: &ServiceStatus, observer: AgentId) {
+    pub fn resend_unrecorded_opinions(&self, status: &ServiceStatus, observer: AgentId) {
         let Some(first) = first_target(status) else { return };
         let unrecorded: Vec<Target> = self
             .lock()
@@ -49,7 +49,7 @@ fn find_check<'a>(status: &'a ServiceStatus, target: &Target) -> Option<&'a Chec
 /// Returns `true` if the group would accept the local opinion, and does not have it.
 fn lacks_local_opinion(check: &CheckStatus, observer: AgentId, local: &TargetState) -> bool {
     check.fingerprint == local.fingerprint
-        && check.opinions.by_observer(observer).is_none_or(|it| !is_current(it, local))
+        && check.opinions.observer_opinion(observer).is_none_or(|it| !is_current(it, local))
 }
 
 fn is_current(recorded: &OpinionState, local: &TargetState) -> bool {

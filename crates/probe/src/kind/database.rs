@@ -172,14 +172,14 @@ fn unhealthy(detail: impl Into<String>) -> Stop {
     failed(Phase::Assert, FailureKind::Status, detail)
 }
 
-fn unwritable(detail: impl Into<String>) -> Stop {
+fn unwritable_error(detail: impl Into<String>) -> Stop {
     failed(Phase::Assert, FailureKind::Unwritable, detail)
 }
 
-fn awaits_standby(detail: impl Into<String>) -> Stop {
+fn awaiting_standby_error(detail: impl Into<String>) -> Stop {
     failed(Phase::Assert, FailureKind::AwaitsStandby, detail)
 }
 
-fn overloaded(detail: impl Into<String>) -> Stop {
+fn overloaded_error(detail: impl Into<String>) -> Stop {
     failed(Phase::Assert, FailureKind::Overloaded, detail)
 }

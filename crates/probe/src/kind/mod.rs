@@ -23,14 +23,18 @@ use crate::prober::{ProbeContext, ProbeSpec};
 
 /// How much of a check a probe runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Depth {
+pub(crate) enum ProbeDepth {
     Full,
     ConnectionTest,
 }
 
 /// Runs the probe of the check's kind. Rarer kinds are boxed, so that no probe copies the largest future.
-pub(crate) async fn probe(mut course: ProbeContext<'_>, spec: &ProbeSpec, depth: Depth) -> Step {
-    if depth == Depth::ConnectionTest {
+pub(crate) async fn probe(
+    mut course: ProbeContext<'_>,
+    spec: &ProbeSpec,
+    depth: ProbeDepth,
+) -> Step {
+    if depth == ProbeDepth::ConnectionTest {
         return Box::pin(connection_test::probe(&mut course)).await;
     }
     let endpoint = &spec.endpoint;

@@ -8,7 +8,7 @@ use holdfast_types::spec::{DialogueAction, Endpoint, TcpCheck};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-use crate::attribution::{Step, failed, limit_exceeded};
+use crate::attribution::{Step, failed, limit_exceeded_error};
 use crate::connect::broken;
 use crate::connection_pool::{IdleConnection, Origin};
 use crate::dialogue::{Dialogue, READ_LIMIT, Transport};
@@ -155,7 +155,7 @@ async fn exchange(
         }
         if received.len() == READ_LIMIT {
             let why = format!("the expected text is not in the first {READ_LIMIT} bytes");
-            return Err(limit_exceeded(why));
+            return Err(limit_exceeded_error(why));
         }
         if count == 0 {
             return Err(failed(Phase::Assert, FailureKind::Content, wanted()));

@@ -181,7 +181,7 @@ impl Names {
     /// Like [`Self::addresses`], but also waits for the first answer about the chosen family.
     ///
     /// The result lacks a required family only if a resolver said that the name has no such address.
-    pub(crate) async fn addresses_for(
+    pub(crate) async fn addresses_for_family(
         self: &Arc<Self>,
         name: &DnsName,
         limit: Duration,

@@ -386,7 +386,8 @@ async fn only_an_answer_shows_that_a_name_lacks_the_required_family() {
         (Does::TellHalf(1), CheckFamily::Ipv4, Some(false)),
     ] {
         let names = asking(&[&Resolver::new(does).await]);
-        let found = names.addresses_for(&name("web.test"), AMPLE, FamilyChoice::new(family)).await;
+        let found =
+            names.addresses_for_family(&name("web.test"), AMPLE, FamilyChoice::new(family)).await;
         assert_eq!(is_unclear(&found), want.is_none(), "{does:?}, {family:?}");
         let has_ipv6 = found.ok().map(|found| found.iter().any(IpAddr::is_ipv6));
         assert_eq!(has_ipv6, want, "{does:?}, {family:?}");

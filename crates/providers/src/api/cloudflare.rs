@@ -96,8 +96,10 @@ impl Cloudflare {
     ///
     /// A failover must not depend on reads. If they fail, a batch of empty patches returns the
     /// records instead. If that fails too, the write relies on the last read.
-    async fn keep_new_proxies(&self, changes: &mut [Change]) -> Result<(), Failure> {
-        if optional_read_succeeds(PROXY_LOOKUP_LIMIT, self.list_proxies(changes)).await? {
+    async fn preserve_new_proxy_flags(&self, changes: &mut [Change]) -> Result<(), Failure> {
+        if optional_read_succeeds(PROXY_LOOKUP_LIMIT, self.read_proxy_flags_by_listing(changes))
+            .await?
+        {
             return Ok(());
         }
         for _ in 0..PROXY_PATCH_ATTEMPTS {
@@ -113,11 +115,11 @@ impl Cloudflare {
 
     async fn read_proxy_flags_by_patch(&self, changes: &mut [Change]) -> Result<(), Failure> {
         let answer = self.send_batch(&Batch::empty_patches(changes)).await?;
-        copy_proxies(&patched_records(&self.parse::<Value>(&answer)?), changes);
+        copy_proxy_flags(&patched_records(&self.parse::<Value>(&answer)?), changes);
         Ok(())
     }
 
-    async fn list_proxies(&self, changes: &mut [Change]) -> Result<(), Failure> {
+    async fn read_proxy_flags_by_listing(&self, changes: &mut [Change]) -> Result<(), Failure> {
         let names = names_losing_unproxied_records(changes);
         let mut filter = vec![("proxied".to_owned(), "true".to_owned())];
         match names.first() {
@@ -130,7 +132,7 @@ impl Cloudflare {
         let mut cursor = Cursor::new();
         loop {
             let page = self.list([filter.clone(), cursor].concat()).await?;
-            copy_proxies(&page.records, changes);
+            copy_proxy_flags(&page.records, changes);
             if page.next.is_empty() {
                 return Ok(());
             }
@@ -224,7 +226,7 @@ fn patched_records(response: &Value) -> Vec<Record> {
 }
 
 /// Proxies the new sets at every name that has a proxied record.
-fn copy_proxies(records: &[Record], changes: &mut [Change]) {
+fn copy_proxy_flags(records: &[Record], changes: &mut [Change]) {
     for record in records.iter().filter(|record| record.feature == Some(Feature::Proxied)) {
         let at_name = changes.iter_mut().filter(|change| change.name == record.name);
         for set in at_name.filter_map(|change| change.after.as_mut()) {
@@ -334,7 +336,7 @@ impl Provider for Cloudflare {
     }
 
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
-        self.keep_new_proxies(changes).await?;
+        self.preserve_new_proxy_flags(changes).await?;
         let answer = self.post_with_accepted_ttl(changes).await?;
         let said: Value = self.parse(&answer)?;
         let sets = changes.iter_mut().filter_map(|change| change.after.as_mut());
@@ -387,7 +389,7 @@ mod tests {
                 "id": "A", "name": "www.example.com", "type": "A", "ttl": 1, "proxied": proxied,
             });
             let listed: Listed = serde_json::from_value(listed).expect("readable");
-            copy_proxies(listed.into_record().as_slice(), &mut changes);
+            copy_proxy_flags(listed.into_record().as_slice(), &mut changes);
             assert_eq!(changes[1].after.as_ref().map(|set| set.is_proxied), Some(proxied));
         }
     }
@@ -409,7 +411,10 @@ mod tests {
         assert_eq!(json!(Batch::empty_patches(&changes)), expected);
         let record =
             json!({ "id": "A", "name": "www.test", "type": "A", "ttl": 1, "proxied": true });
-        copy_proxies(&patched_records(&json!({ "result": { "patches": [record] } })), &mut changes);
+        copy_proxy_flags(
+            &patched_records(&json!({ "result": { "patches": [record] } })),
+            &mut changes,
+        );
         assert!(changes[2].after.as_ref().is_some_and(|set| set.is_proxied));
     }
 

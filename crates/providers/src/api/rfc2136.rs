@@ -318,7 +318,7 @@ fn confirms_absence(codes: &[ResponseCode]) -> Result<bool, Failure> {
 
 /// Returns a deletion of whole names that is never applied, because it requires a zone without an SOA.
 fn dry_run_deletion(zone: &Name, names: &[&DnsName]) -> Result<Message, Failure> {
-    let mut update = encode_clearing(&[], names)?;
+    let mut update = encode_with_name_deletions(&[], names)?;
     update.add_answer(whole_set(zone.clone(), RecordType::SOA, DNSClass::NONE));
     Ok(update)
 }
@@ -340,14 +340,14 @@ fn new_cnames(changes: &[Change]) -> Vec<&DnsName> {
 }
 
 /// Returns the change that requires the fence to be as these changes left it.
-fn same_fence(changes: &[Change]) -> Option<Change> {
+fn unchanged_fence_condition(changes: &[Change]) -> Option<Change> {
     changes.first().map(|fence| Change { before: fence.after.clone(), ..fence.clone() })
 }
 
 /// Returns the changes that create a name's CNAME, if it has none and the fence is the same.
 fn cname_retry_changes(changes: &[Change], name: &DnsName) -> Vec<Change> {
     let cname = changes.iter().find(|change| change.name == *name && creates_cname(change));
-    same_fence(changes).into_iter().chain(cname.cloned()).collect()
+    unchanged_fence_condition(changes).into_iter().chain(cname.cloned()).collect()
 }
 
 /// Returns the changes that restore a name's addresses, if it has no CNAME and the fence is the same.
@@ -355,7 +355,7 @@ fn undo(changes: &[Change], name: &DnsName) -> Vec<Change> {
     let at_name = changes.iter().filter(|it| it.name == *name);
     let restored =
         at_name.map(|it| Change { before: None, after: it.before.clone(), ..it.clone() });
-    same_fence(changes).into_iter().chain(restored).collect()
+    unchanged_fence_condition(changes).into_iter().chain(restored).collect()
 }
 
 fn whole_set(name: Name, kind: RecordType, class: DNSClass) -> rr::Record {
@@ -375,7 +375,7 @@ fn encode(changes: &[Change]) -> Result<Message, Failure> {
 }
 
 /// Like [`encode`], and first deletes every set at these names.
-fn encode_clearing(changes: &[Change], names: &[&DnsName]) -> Result<Message, Failure> {
+fn encode_with_name_deletions(changes: &[Change], names: &[&DnsName]) -> Result<Message, Failure> {
     let mut update = encode(changes)?;
     for name in names {
         update.authorities.insert(0, whole_set(encode_name(name)?, RecordType::ANY, DNSClass::ANY));
@@ -495,8 +495,11 @@ impl Provider for Rfc2136 {
         replaced.retain(|name| changes.iter().any(|it| it.name == **name && it.before.is_some()));
         let has_only_addresses = self.names_hold_only_addresses(&replaced).await?;
         let must_clear = has_only_addresses && self.must_clear_for_cname(&replaced).await?;
-        let update =
-            if must_clear { encode_clearing(changes, &replaced)? } else { encode(changes)? };
+        let update = if must_clear {
+            encode_with_name_deletions(changes, &replaced)?
+        } else {
+            encode(changes)?
+        };
         self.update(update).await?;
         self.confirm(changes).await
     }
@@ -532,7 +535,7 @@ mod tests {
     #[test]
     fn a_signed_name_is_cleared_in_the_update_that_creates_its_cname() {
         let changes = to_cname();
-        let update = encode_clearing(&changes, &[&changes[2].name]).expect("encodable");
+        let update = encode_with_name_deletions(&changes, &[&changes[2].name]).expect("encodable");
         let types: Vec<_> =
             update.authorities.iter().map(|it| it.record_type().to_string()).collect();
         assert_eq!(types, ["ANY", "TXT", "TXT", "A", "CNAME"]);

@@ -141,7 +141,7 @@ impl Route53 {
 }
 
 impl Listed {
-    fn unsupported(&self) -> Option<&'static str> {
+    fn unsupported_feature(&self) -> Option<&'static str> {
         if self.traffic_policy_instance_id.is_some() {
             Some("a Route 53 traffic policy")
         } else if self.set_identifier.is_some() && self.weight.is_none() {
@@ -167,7 +167,7 @@ impl Listed {
             value,
             feature,
         };
-        if let Some(feature) = self.unsupported() {
+        if let Some(feature) = self.unsupported_feature() {
             return vec![record(String::new(), Some(Feature::Unsupported(feature.into())))];
         }
         let values = self.resource_records.all.into_iter().map(|value| value.text);
@@ -213,7 +213,7 @@ fn sort_key(name: &str) -> String {
 }
 
 /// Returns how many of the names, from the first, are complete in a page that starts at the first.
-fn complete_names(names: &[DnsName], page: &Page) -> usize {
+fn count_complete_names(names: &[DnsName], page: &Page) -> usize {
     let next = page.next.iter().find(|(key, _)| key == "name").map(|(_, name)| sort_key(name));
     let keys: Vec<String> = names.iter().map(|name| sort_key(name.as_str())).collect();
     let is_complete = |key: &String| *key >= keys[0] && next.as_ref().is_none_or(|next| key < next);
@@ -286,7 +286,7 @@ fn impossible_deletion(name: &DnsName, kind: Kind) -> Change {
     Change {
         name: name.clone(),
         kind,
-        before: Some(RecordSet::routed(kind, vec![route])),
+        before: Some(RecordSet::from_routes(kind, vec![route])),
         after: None,
     }
 }
@@ -316,7 +316,7 @@ impl Provider for Route53 {
     async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure> {
         let start = names.first().map(|name| ("name".to_owned(), format!("{}.", name.as_str())));
         let page = self.list(Vec::from_iter(start)).await?;
-        match complete_names(names, &page) {
+        match count_complete_names(names, &page) {
             0 => Err(Failure::failed(
                 "the records of one name do not fit on one page of the provider's API",
             )),
@@ -413,7 +413,7 @@ mod tests {
             [("a.test.", 0), ("1.a.test.", 1), ("_holdfast.a.test.", 1), ("b.a.test.", 2)]
         {
             let page = Page { records: Vec::new(), next: vec![("name".into(), next.into())] };
-            assert_eq!(complete_names(&names, &page), expected, "{next}");
+            assert_eq!(count_complete_names(&names, &page), expected, "{next}");
         }
     }
 

@@ -24,7 +24,7 @@ pub(crate) struct Layout<'a> {
 
 impl Layout<'_> {
     /// Returns the sets to write in place of plain ones; none if addresses are needed but unknown.
-    pub(crate) fn arrange(&self, plain: &Sets) -> Sets {
+    pub(crate) fn build_record_sets(&self, plain: &Sets) -> Sets {
         let cname = plain.get(&Kind::Cname);
         if let Some(aliases) = cname.and_then(|cname| self.aliases(cname)) {
             return aliases;
@@ -76,7 +76,7 @@ impl Layout<'_> {
     }
 
     /// Returns why a failover to some endpoint could not be written, with the next step.
-    pub(crate) fn obstacle(&self) -> Option<String> {
+    pub(crate) fn failover_obstacle(&self) -> Option<String> {
         self.forms.endpoints.iter().find_map(|(address, ips)| {
             if self.is_cname(address) || self.is_alias(address) {
                 return None;

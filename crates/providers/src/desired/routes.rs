@@ -32,7 +32,10 @@ impl Layout<'_> {
             let set = if self.is_weighted() {
                 self.weighted_record_set(kind, aliases)
             } else {
-                RecordSet::routed(kind, vec![Route { weight: None, destination: first.clone() }])
+                RecordSet::from_routes(
+                    kind,
+                    vec![Route { weight: None, destination: first.clone() }],
+                )
             };
             sets.insert(kind, set);
         }
@@ -52,7 +55,7 @@ impl Layout<'_> {
     /// Returns the alias to a host that the name already has, or else one from `alias_zones`.
     pub(super) fn alias(&self, host: &DnsName) -> Option<Destination> {
         let present =
-            self.present_alias(host, Kind::A).or_else(|| self.present_alias(host, Kind::Aaaa));
+            self.existing_alias(host, Kind::A).or_else(|| self.existing_alias(host, Kind::Aaaa));
         let mut present = present.cloned();
         if let Some(Destination::Alias { evaluates_health, .. }) = &mut present {
             // Route 53 would move traffic on its own, even to a drained pool with weight 0.
@@ -68,16 +71,16 @@ impl Layout<'_> {
         })
     }
 
-    fn present_routes(&self, kind: Kind) -> &[Route] {
+    fn existing_routes(&self, kind: Kind) -> &[Route] {
         self.zone.get(self.name, kind).map(|set| set.routes.as_slice()).unwrap_or_default()
     }
 
-    fn present_alias(&self, wanted: &DnsName, kind: Kind) -> Option<&Destination> {
+    fn existing_alias(&self, wanted: &DnsName, kind: Kind) -> Option<&Destination> {
         // The AWS console puts this label before the name of a load balancer.
         let is_wanted = |host: &str| {
             host == wanted.as_str() || host.strip_prefix("dualstack.") == Some(wanted.as_str())
         };
-        let mut destinations = self.present_routes(kind).iter().map(|route| &route.destination);
+        let mut destinations = self.existing_routes(kind).iter().map(|route| &route.destination);
         destinations.find(|it| matches!(it, Destination::Alias { host, .. } if is_wanted(host)))
     }
 
@@ -87,7 +90,7 @@ impl Layout<'_> {
         let ips = endpoint.map(|(_, ips)| ips.as_slice()).unwrap_or_default();
         ips.iter().any(|ip| address_kind(*ip) == kind)
             || ips.is_empty() && kind == Kind::A
-            || self.present_alias(host, kind).is_some()
+            || self.existing_alias(host, kind).is_some()
     }
 
     fn shares(&self, kind: Kind, plain: &RecordSet) -> Shares {
@@ -101,10 +104,12 @@ impl Layout<'_> {
         shares.sort_by_key(|(_, share)| Reverse(*share));
         let largest = shares.first().map_or(1, |(_, share)| *share);
         let divisor = shares.iter().map(|(_, share)| *share).fold(0, gcd).max(1);
-        let served =
-            shares.into_iter().map(|(to, share)| (to, weight(share / divisor, largest / divisor)));
+        let served = shares
+            .into_iter()
+            .map(|(to, share)| (to, share_to_weight(share / divisor, largest / divisor)));
         let mut routes: Vec<Route> = Vec::new();
-        for (destination, value) in served.chain(self.standbys(kind).map(|alias| (alias, 0))) {
+        for (destination, value) in served.chain(self.standby_aliases(kind).map(|alias| (alias, 0)))
+        {
             if routes.len() < MAX_WEIGHTED_SETS
                 && routes.iter().all(|it| it.destination != destination)
             {
@@ -113,7 +118,7 @@ impl Layout<'_> {
             }
         }
         // Route 53 may reject a new standby, so that is added only after traffic has moved.
-        let present = self.present_routes(kind);
+        let present = self.existing_routes(kind);
         if !serving_record_set(kind, present).has_same_targets(&serving_record_set(kind, &routes)) {
             let is_present = |route: &Route| {
                 present
@@ -122,14 +127,14 @@ impl Layout<'_> {
             };
             routes.retain(|route| route.share() > 0 || is_present(route));
         }
-        RecordSet::routed(kind, routes)
+        RecordSet::from_routes(kind, routes)
     }
 
     /// Returns the aliases that stay in a weighted set while they are not served.
     ///
     /// They preserve their hosted zone ids, which Route 53 checks before a failover needs them.
     /// Targets in the same zone are left out: if one were deleted, every write would be rejected.
-    fn standbys(&self, kind: Kind) -> impl Iterator<Item = Destination> {
+    fn standby_aliases(&self, kind: Kind) -> impl Iterator<Item = Destination> {
         self.hosts()
             .filter(move |_| kind != Kind::Cname && !self.forms.always_flattens)
             .filter(move |host| !host.is_within(&self.provider.zone) && self.has_family(host, kind))
@@ -140,7 +145,7 @@ impl Layout<'_> {
     fn identifier(&self, kind: Kind, destination: &Destination) -> String {
         let values = destination.values(kind);
         let present =
-            self.present_routes(kind).iter().filter(|it| it.destination.values(kind) == values);
+            self.existing_routes(kind).iter().filter(|it| it.destination.values(kind) == values);
         let mut given = present.filter_map(|route| Some(&route.weight.as_ref()?.identifier));
         given.find(|it| !it.starts_with(IDENTIFIER_PREFIX)).cloned().unwrap_or_else(|| {
             let hash = Sha256::digest(values.concat());
@@ -151,11 +156,11 @@ impl Layout<'_> {
 
 /// Returns the set of the routes that have a positive weight.
 fn serving_record_set(kind: Kind, routes: &[Route]) -> RecordSet {
-    RecordSet::routed(kind, routes.iter().filter(|route| route.share() > 0).cloned().collect())
+    RecordSet::from_routes(kind, routes.iter().filter(|route| route.share() > 0).cloned().collect())
 }
 
 /// Scales a share to a weight from 1 to 255. It is exact if the largest share fits.
-fn weight(share: u32, largest: u32) -> u8 {
+fn share_to_weight(share: u32, largest: u32) -> u8 {
     let limit = u64::from(u8::MAX);
     let range = u64::from(largest).max(limit);
     let rounded = (u64::from(share) * limit + range / 2) / range;

@@ -230,7 +230,8 @@ fn a_standby_that_cannot_be_a_cname_is_flattened_or_reported_beforehand() {
 fn permissions_are_needed_for_the_types_of_every_pool() {
     for (keys, standby) in [(json!({}), Kind::Cname), (json!({ "zone": SHOP }), Kind::Aaaa)] {
         let Site { provider, service, zone, .. } = Site::new(&keys, [IPS[0], "dual.lb.test"]);
-        let kinds = target(&provider, &service, [1, 0]).kinds(&provider, &zone, &service.dns.name);
+        let kinds =
+            target(&provider, &service, [1, 0]).record_kinds(&provider, &zone, &service.dns.name);
         assert_eq!(kinds, BTreeSet::from([Kind::A, standby]));
     }
 }
@@ -262,7 +263,7 @@ fn hosts_in_alias_zones_become_aliases_for_their_address_families() {
 
 #[test]
 fn an_adopted_alias_stays_until_a_failover_to_a_host_without_a_zone_id() {
-    let present = RecordSet::routed(Kind::A, vec![alias("dualstack.eu.lb.test", None, true)]);
+    let present = RecordSet::from_routes(Kind::A, vec![alias("dualstack.eu.lb.test", None, true)]);
     let mut site = Site::new(&json!({}), HOSTS).with(Kind::A, present);
     assert_eq!(site.serve([1, 0]), "A alias dualstack.eu.lb.test (TTL 60)");
     site.assert_state(NameState::InSync, "a failover to us.lb.test replaces the alias");
@@ -276,7 +277,7 @@ fn adopted_weighted_aliases_keep_their_identifiers_and_stop_evaluating_health() 
             alias(HOSTS[0], Some(("blue", blue)), evaluates),
             alias(HOSTS[1], Some(("green", green)), evaluates),
         ];
-        RecordSet::routed(Kind::A, routes)
+        RecordSet::from_routes(Kind::A, routes)
     };
     let mut site = Site::new(&json!({}), HOSTS).with(Kind::A, sets(100, 0, true));
     for (weights, expected) in

@@ -73,7 +73,7 @@ impl Schedule<'_> {
             if new.is_none() {
                 self.progress.remove(name);
                 self.proxied.remove(name);
-            } else if old.zip(new).is_some_and(|(old, new)| self.is_move(name, old, new)) {
+            } else if old.zip(new).is_some_and(|(old, new)| self.is_traffic_move(name, old, new)) {
                 self.progress.insert(name.clone(), Progress::Moved);
                 self.writes.shorten();
                 self.lookups.shorten();
@@ -94,10 +94,11 @@ impl Schedule<'_> {
     }
 
     /// Returns `true` if two targets send clients to different endpoints, or in different shares.
-    fn is_move(&self, name: &DnsName, old: &Target, new: &Target) -> bool {
+    fn is_traffic_move(&self, name: &DnsName, old: &Target, new: &Target) -> bool {
         let arrange = |target: &Target| {
             let Target::Records { sets, forms, .. } = target else { return Sets::new() };
-            Layout { provider: self.spec, zone: &self.mirror.zone, name, forms }.arrange(sets)
+            Layout { provider: self.spec, zone: &self.mirror.zone, name, forms }
+                .build_record_sets(sets)
         };
         let old = arrange(old);
         let new = arrange(new);
@@ -110,8 +111,9 @@ impl Schedule<'_> {
         self.progress.retain(|_, progress| *progress == Progress::Moved);
         let decisions = &self.desired.decisions;
         let moved = decisions.moved().map(|name| (name, Progress::Moved));
-        let inherited = decisions.latest_undelivered().map(|name| (name, Progress::Inherited));
-        let delivered = decisions.delivered().map(|name| (name, Progress::Delivered));
+        let inherited =
+            decisions.latest_undelivered_names().map(|name| (name, Progress::Inherited));
+        let delivered = decisions.delivered_names().map(|name| (name, Progress::Delivered));
         for (name, progress) in moved.chain(inherited).chain(delivered) {
             if self.desired.names.contains_key(name) {
                 self.progress.entry(name.clone()).or_insert(progress);
@@ -173,7 +175,7 @@ impl Schedule<'_> {
     ///
     /// A leader that has never seen the records goes by the TTL in the replicated state.
     fn preserve_proxy_flag(&mut self, name: &DnsName, target: &mut Arc<Target>) {
-        if self.spec.r#type != DnsProviderType::Cloudflare || !self.is_known(name) {
+        if self.spec.r#type != DnsProviderType::Cloudflare || !self.are_records_known(name) {
             return;
         }
         let sets = Kind::MANAGED.into_iter().filter_map(|kind| self.mirror.zone.get(name, kind));
@@ -187,11 +189,12 @@ impl Schedule<'_> {
     }
 
     fn compare(&mut self, name: &DnsName, target: &Target) -> Plan {
-        let zone = self.is_known(name).then_some(&self.mirror.zone);
+        let zone = self.are_records_known(name).then_some(&self.mirror.zone);
         let mut plan = Plan::of(self.spec, &self.owner, zone, name, target);
         if plan.state.is_accepted() {
             self.progress.insert(name.clone(), Progress::Delivered);
-            self.permissions.require(name, target.kinds(self.spec, &self.mirror.zone, name));
+            self.permissions
+                .queue_check(name, target.record_kinds(self.spec, &self.mirror.zone, name));
             if let Some(why) = self.permissions.denial(name) {
                 plan.state = NameState::Unready;
                 plan.note = format!("the provider would not accept a failover: {why}");
@@ -215,19 +218,20 @@ impl Schedule<'_> {
         plan
     }
 
-    pub(super) fn is_known(&self, name: &DnsName) -> bool {
-        self.mirror.is_current(name) && with_marker(name).all(|one| self.mirror.is_current(&one))
+    pub(super) fn are_records_known(&self, name: &DnsName) -> bool {
+        self.mirror.is_current(name)
+            && name_and_marker(name).all(|one| self.mirror.is_current(&one))
     }
 
     /// Requires that a name and its marker are read again before the name is written.
     pub(super) fn invalidate(&mut self, name: &DnsName) {
-        with_marker(name).for_each(|one| self.mirror.invalidate(&one));
+        name_and_marker(name).for_each(|one| self.mirror.invalidate(&one));
         self.plan(name);
     }
 }
 
 /// Returns a name and the name of its marker.
-pub(super) fn with_marker(name: &DnsName) -> impl Iterator<Item = DnsName> {
+pub(super) fn name_and_marker(name: &DnsName) -> impl Iterator<Item = DnsName> {
     std::iter::once(name.clone()).chain(Owner::marker_name(name))
 }
 

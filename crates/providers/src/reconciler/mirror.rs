@@ -54,7 +54,7 @@ struct Scan {
 }
 
 impl Mirror {
-    pub(super) fn knowledge(&self, name: &DnsName) -> RecordFreshness {
+    pub(super) fn record_freshness(&self, name: &DnsName) -> RecordFreshness {
         let usual = if self.last_scan.is_some() {
             RecordFreshness::Current
         } else {
@@ -64,7 +64,7 @@ impl Mirror {
     }
 
     pub(super) fn is_current(&self, name: &DnsName) -> bool {
-        self.knowledge(name) == RecordFreshness::Current
+        self.record_freshness(name) == RecordFreshness::Current
     }
 
     /// Requires that a name is read again.
@@ -76,16 +76,16 @@ impl Mirror {
     }
 
     /// Disregards lookups of a name until the next scan is complete.
-    pub(super) fn leave_to_scan(&mut self, name: &DnsName) {
+    pub(super) fn defer_to_next_scan(&mut self, name: &DnsName) {
         if let Some(scan) = &mut self.scan {
             scan.newer.retain(|(other, _), _| other != name);
         }
         self.exceptions.insert(name.clone(), RecordFreshness::NeedsScan);
     }
 
-    /// Undoes [`Self::leave_to_scan`].
+    /// Undoes [`Self::defer_to_next_scan`].
     pub(super) fn permit_lookup(&mut self, name: &DnsName) {
-        if self.knowledge(name) == RecordFreshness::NeedsScan {
+        if self.record_freshness(name) == RecordFreshness::NeedsScan {
             self.exceptions.insert(name.clone(), RecordFreshness::Unread);
         }
     }

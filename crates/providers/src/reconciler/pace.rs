@@ -36,15 +36,15 @@ impl Pace {
 
     /// Returns the earliest time of a write or a lookup.
     pub(super) fn next_urgent_request_at(&self) -> Instant {
-        self.with_burst(URGENT_BURST)
+        self.next_request_time(URGENT_BURST)
     }
 
     /// Returns the earliest time of background work.
     pub(super) fn next_background_request_at(&self) -> Instant {
-        self.with_burst(BACKGROUND_BURST)
+        self.next_request_time(BACKGROUND_BURST)
     }
 
-    fn with_burst(&self, burst: u32) -> Instant {
+    fn next_request_time(&self, burst: u32) -> Instant {
         let ahead = self.due_without_burst_at.saturating_duration_since(self.earliest);
         self.earliest + ahead.saturating_sub(self.gap * burst)
     }

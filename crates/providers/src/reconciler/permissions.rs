@@ -20,7 +20,7 @@ pub(super) struct Permissions {
 
 impl Permissions {
     /// Queues a name, unless this round has covered these types.
-    pub(super) fn require(&mut self, name: &DnsName, kinds: BTreeSet<Kind>) {
+    pub(super) fn queue_check(&mut self, name: &DnsName, kinds: BTreeSet<Kind>) {
         if self.kinds.get(name) != Some(&kinds) {
             if self.checked.get(name).is_some_and(|checked| !kinds.is_subset(checked)) {
                 self.checked.remove(name);

@@ -69,7 +69,7 @@ impl Schedule<'_> {
             if plan.changes.is_empty() { former.map_or(0, |it| it.replaced_ttl) } else { ttl };
         let lag = entry.lag();
         let may_differ = lag.is_some() || moves_traffic(plan);
-        let found = if may_differ { self.addresses_at(name) } else { Vec::new() };
+        let found = if may_differ { self.addresses_for_name(name) } else { Vec::new() };
         let outcome = Outcome {
             is_accepted: plan.state.is_accepted(),
             lag,
@@ -78,7 +78,8 @@ impl Schedule<'_> {
             ttl,
             replaced_ttl,
             found,
-            is_empty: (may_differ && self.is_known(name)).then(|| self.is_empty_at(name)),
+            is_empty: (may_differ && self.are_records_known(name))
+                .then(|| self.has_no_addresses(name)),
         };
         if former != Some(&outcome) {
             self.outcomes.insert(name.clone(), outcome);
@@ -86,14 +87,14 @@ impl Schedule<'_> {
     }
 
     /// Returns `true` if neither records at a name nor a delegation give clients an address.
-    fn is_empty_at(&self, name: &DnsName) -> bool {
+    fn has_no_addresses(&self, name: &DnsName) -> bool {
         let zone = &self.mirror.zone;
         Kind::MANAGED.into_iter().all(|kind| zone.get(name, kind).is_none())
             && cuts(&self.spec.zone, name).all(|(cut, kind)| zone.get(&cut, kind).is_none())
     }
 
     /// Returns the values at a name; none unless a report can hold them all.
-    fn addresses_at(&self, name: &DnsName) -> Vec<Address> {
+    fn addresses_for_name(&self, name: &DnsName) -> Vec<Address> {
         let sets = Kind::MANAGED.into_iter().filter_map(|kind| self.mirror.zone.get(name, kind));
         let values = sets.flat_map(|set| set.values.keys());
         let found: Option<Vec<Address>> = values.map(|value| value.parse().ok()).collect();

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use holdfast_types::DnsName;
 use tokio::time::Instant;
 
-use super::backlog::{Progress, with_marker};
+use super::backlog::{Progress, name_and_marker};
 use super::mirror::Mirror;
 use super::schedule::{ATTEMPTS, Batch, Fence, Schedule};
 use crate::api::{Failure, FailureKind, Found, Page};
@@ -20,7 +20,7 @@ use crate::records::{Change, Record};
 
 /// Who has advanced the fence since it was last read or written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum FenceAdvancedBy {
+enum FenceWriter {
     Nobody,
     UnconfirmedWrite,
     AnotherWriter,
@@ -40,7 +40,7 @@ impl Schedule<'_> {
         let Err(failure) = result else { return self.accepted(batch) };
         self.note_failure("write to", &failure);
         if may_be_applied {
-            self.add_unconfirmed(&batch, &failure);
+            self.record_unconfirmed_batch(&batch, &failure);
         } else if self.fence.may_have_advanced {
             return self.mirror.invalidate(&self.owner.fence);
         }
@@ -48,8 +48,8 @@ impl Schedule<'_> {
         let is_known_culprit = first.is_some_and(|entry| entry.rejection().is_some());
         match failure.kind {
             FailureKind::Throttled(_) => self.writes.fail(failure),
-            _ if batch.names.is_empty() => self.fence_failed(failure),
-            _ if is_known_culprit => self.isolate(&batch.names, &failure),
+            _ if batch.names.is_empty() => self.handle_fence_failure(failure),
+            _ if is_known_culprit => self.isolate_failing_names(&batch.names, &failure),
             FailureKind::Unavailable => {
                 self.writes.fail(failure.clone());
                 if self.writes.count().is_multiple_of(ATTEMPTS) {
@@ -80,7 +80,7 @@ impl Schedule<'_> {
             // Another leader may have created a fence too. The pause grows if it never shows up.
             let why = "the provider does not list Holdfast's new ownership TXT record yet; check \
                 `zone` and `zone_id`";
-            return self.fence_failed(Failure::failed(why));
+            return self.handle_fence_failure(Failure::failed(why));
         }
         self.overtakes += 1;
         for name in &batch.names {
@@ -95,11 +95,11 @@ impl Schedule<'_> {
             }
         }
         if let Some((names, failure)) = self.suspects.take() {
-            self.isolate(&names, &failure);
+            self.isolate_failing_names(&names, &failure);
         }
     }
 
-    fn add_unconfirmed(&mut self, batch: &Batch, failure: &Failure) {
+    fn record_unconfirmed_batch(&mut self, batch: &Batch, failure: &Failure) {
         let record = batch.changes.first().and_then(|fence| fence.after.as_ref());
         let values = record.into_iter().flat_map(|set| set.values.keys().cloned());
         self.fence.unconfirmed_values.extend(values);
@@ -110,7 +110,7 @@ impl Schedule<'_> {
     }
 
     /// Handles a failure that no name can have caused.
-    pub(super) fn fence_failed(&mut self, failure: Failure) {
+    pub(super) fn handle_fence_failure(&mut self, failure: Failure) {
         self.suspects = None;
         self.fence.needs_test = true;
         if failure.is_rejection() {
@@ -120,7 +120,7 @@ impl Schedule<'_> {
     }
 
     /// Narrows down which of these names has made their batch fail.
-    fn isolate(&mut self, names: &[DnsName], failure: &Failure) {
+    fn isolate_failing_names(&mut self, names: &[DnsName], failure: &Failure) {
         for name in names {
             let Some(entry) = self.entries.get_mut(name) else { continue };
             let is_first_failure = entry.failures.count() == 0
@@ -154,13 +154,13 @@ impl Schedule<'_> {
         result: Result<Found, Failure>,
     ) {
         let Some(first) = names.first() else { return };
-        let name = Owner::marked_by(first).unwrap_or_else(|| first.clone());
+        let name = Owner::name_from_marker(first).unwrap_or_else(|| first.clone());
         let found = match result {
             Ok(found) => found,
             Err(failure) => {
                 self.note_failure("look up a name at", &failure);
                 if failure.is_rejection() && self.lookups.count() > 0 {
-                    self.mirror.leave_to_scan(&name);
+                    self.mirror.defer_to_next_scan(&name);
                 }
                 return self.lookups.fail(failure);
             }
@@ -170,7 +170,7 @@ impl Schedule<'_> {
         if name == self.owner.fence {
             let knew_names = self.fence.record.is_some() || self.mirror.last_scan.is_some();
             self.mirror.replace(&name, &found.records);
-            if self.compare_fence() == FenceAdvancedBy::AnotherWriter {
+            if self.compare_fence() == FenceWriter::AnotherWriter {
                 self.mirror = Mirror::default();
                 self.mirror.replace(&name, &found.records);
                 if knew_names {
@@ -199,8 +199,8 @@ impl Schedule<'_> {
         }
         if complete >= names.len() && !self.owner.owns(&self.mirror.zone, name) {
             // Only a scan shows delegations, and tells a name's own records from a wildcard's.
-            self.mirror.leave_to_scan(name);
-            names.iter().for_each(|one| self.mirror.leave_to_scan(one));
+            self.mirror.defer_to_next_scan(name);
+            names.iter().for_each(|one| self.mirror.defer_to_next_scan(one));
         }
         self.plan(name);
     }
@@ -213,28 +213,28 @@ impl Schedule<'_> {
             page.iter().map(|record| &record.name).filter(|name| **name != last.name).collect();
         for &name in &complete {
             let is_waiting = self.entries.get(name).is_some_and(|it| self.awaits_lookup(name, it));
-            if is_waiting && with_marker(name).all(|one| complete.contains(&one)) {
-                let names: Vec<_> = with_marker(name).collect();
+            if is_waiting && name_and_marker(name).all(|one| complete.contains(&one)) {
+                let names: Vec<_> = name_and_marker(name).collect();
                 self.store_lookup(name, &names, names.len(), page);
             }
         }
     }
 
     /// Compares the fence that was just read with the expected one.
-    fn compare_fence(&mut self) -> FenceAdvancedBy {
+    fn compare_fence(&mut self) -> FenceWriter {
         self.fence.may_have_advanced = false;
         let found = self.owner.fence_in(&self.mirror.zone);
         let values: Vec<_> = found.into_iter().flat_map(|set| set.values.keys()).collect();
         let expected = self.fence.record.iter().flat_map(|set| set.values.keys());
         if expected.eq(values.iter().copied()) {
-            return FenceAdvancedBy::Nobody;
+            return FenceWriter::Nobody;
         }
         let is_own = matches!(values[..], [value] if self.fence.unconfirmed_values.contains(value));
         let names = std::mem::take(&mut self.fence.unconfirmed_names);
         self.suspects = None;
         self.reset_fence(is_own);
         if !is_own {
-            return FenceAdvancedBy::AnotherWriter;
+            return FenceWriter::AnotherWriter;
         }
         for (name, failure) in &names {
             self.progress.insert(name.clone(), Progress::Moved);
@@ -242,7 +242,7 @@ impl Schedule<'_> {
             // This ends once the name is found in sync. Otherwise it prevents a write loop.
             self.back_off_name(name, failure);
         }
-        FenceAdvancedBy::UnconfirmedWrite
+        FenceWriter::UnconfirmedWrite
     }
 
     /// Continues from the fence in the mirror, whose value has changed.
@@ -260,7 +260,7 @@ impl Schedule<'_> {
     pub(super) fn listed(&mut self, result: Result<Page, Failure>) {
         let page = match result {
             Ok(page) => page,
-            Err(failure) => return self.page_failed(failure),
+            Err(failure) => return self.handle_page_failure(failure),
         };
         match self.mirror.add_page(page, &self.spec.zone) {
             Ok(true) => self.scanned(),
@@ -271,12 +271,12 @@ impl Schedule<'_> {
                     self.pages.reset();
                 }
             }
-            Err(failure) => self.page_failed(failure),
+            Err(failure) => self.handle_page_failure(failure),
         }
     }
 
     /// The scan resumes at the failed page, unless the provider keeps rejecting its cursor.
-    fn page_failed(&mut self, failure: Failure) {
+    fn handle_page_failure(&mut self, failure: Failure) {
         self.note_failure("read from", &failure);
         if failure.is_rejection() && self.mirror.page_attempts() >= ATTEMPTS {
             self.restart_scan();
@@ -296,14 +296,14 @@ impl Schedule<'_> {
         self.pages.reset();
         self.lookups.reset();
         let advanced_by = self.mirror.is_current(&self.owner.fence).then(|| self.compare_fence());
-        self.may_scan_be_inconsistent = advanced_by == Some(FenceAdvancedBy::AnotherWriter);
+        self.may_scan_be_inconsistent = advanced_by == Some(FenceWriter::AnotherWriter);
         if self.may_scan_be_inconsistent {
             self.estimate_progress();
         }
         self.fence.needs_test = true;
         self.permissions.start_round();
         for name in self.plan_all() {
-            if advanced_by == Some(FenceAdvancedBy::Nobody) {
+            if advanced_by == Some(FenceWriter::Nobody) {
                 self.drift += 1;
                 tracing::warn!(%name, "records at a DNS provider were changed outside Holdfast");
             }

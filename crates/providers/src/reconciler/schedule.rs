@@ -17,7 +17,7 @@ use holdfast_types::DnsName;
 use holdfast_types::shared_map::SharedMap;
 use tokio::time::Instant;
 
-use super::backlog::{Entry, Progress, with_marker};
+use super::backlog::{Entry, Progress, name_and_marker};
 use super::mirror::{Mirror, RecordFreshness};
 use super::pace::{Backoff, Pace};
 use super::permissions::Permissions;
@@ -139,14 +139,14 @@ impl<'a> Schedule<'a> {
         if now < self.pace.next_urgent_request_at() {
             return Step::Wait(self.pace.next_urgent_request_at());
         }
-        let Some(request) = self.choose(now, is_idle) else {
-            return Step::Wait(self.next_event(now));
+        let Some(request) = self.choose_step(now, is_idle) else {
+            return Step::Wait(self.next_event_time(now));
         };
         self.pace.count_request(now);
         request
     }
 
-    fn choose(&mut self, now: Instant, is_idle: bool) -> Option<Step> {
+    fn choose_step(&mut self, now: Instant, is_idle: bool) -> Option<Step> {
         let lookup = self.next_lookup(now);
         let is_page_due = is_idle && self.is_page_due(now, lookup.is_some());
         let is_reading_failovers =
@@ -168,10 +168,10 @@ impl<'a> Schedule<'a> {
         }
         let can_write = self.fence.is_held && self.writes.count() == 0;
         (is_idle && can_write && self.checks.is_over(now) && self.permissions.is_due())
-            .then(|| Step::Check(self.next_check()))
+            .then(|| Step::Check(self.next_permission_check()))
     }
 
-    fn next_check(&mut self) -> Vec<(DnsName, Kind)> {
+    fn next_permission_check(&mut self) -> Vec<(DnsName, Kind)> {
         if self.spec.r#type == DnsProviderType::Cloudflare {
             // A token covers the whole zone, so one check without sets stands for all names.
             self.permissions.next_sets(usize::MAX);
@@ -180,8 +180,8 @@ impl<'a> Schedule<'a> {
         self.permissions.next_sets(self.limits.records)
     }
 
-    /// Returns the next time at which [`Self::choose`] may decide otherwise.
-    fn next_event(&self, now: Instant) -> Instant {
+    /// Returns the next time at which [`Self::choose_step`] may decide otherwise.
+    fn next_event_time(&self, now: Instant) -> Instant {
         let requests = [&self.writes, &self.lookups, &self.pages, &self.checks];
         let backoffs = self.entries.values().map(|entry| &entry.failures).chain(requests);
         backoffs
@@ -212,7 +212,7 @@ impl<'a> Schedule<'a> {
 
     /// Returns the name to look up next; `None` if a scan would be faster.
     fn next_lookup(&self, now: Instant) -> Option<DnsName> {
-        match self.mirror.knowledge(&self.owner.fence) {
+        match self.mirror.record_freshness(&self.owner.fence) {
             _ if self.spec.dry_run => return None,
             RecordFreshness::Unread => return Some(self.owner.fence.clone()),
             RecordFreshness::Current if self.fence.record.is_some() => {}
@@ -238,7 +238,7 @@ impl<'a> Schedule<'a> {
     pub(super) fn awaits_lookup(&self, name: &DnsName, entry: &Entry) -> bool {
         entry.is_unread()
             && entry.progress != Progress::Delivered
-            && self.mirror.knowledge(name) != RecordFreshness::NeedsScan
+            && self.mirror.record_freshness(name) != RecordFreshness::NeedsScan
     }
 
     /// Returns `true` for a failover whose lookup reads ahead. Such lookups, in listing order, are
@@ -275,8 +275,8 @@ impl<'a> Schedule<'a> {
         if !self.mirror.is_current(&self.owner.fence) {
             return lookup.map(|fence| Step::Lookup(vec![fence]));
         }
-        if let Some(name) = lookup.filter(|name| self.precedes_writes(name, now)) {
-            let unread = with_marker(&name).filter(|one| !self.mirror.is_current(one));
+        if let Some(name) = lookup.filter(|name| self.must_look_up_before_writes(name, now)) {
+            let unread = name_and_marker(&name).filter(|one| !self.mirror.is_current(one));
             return Some(Step::Lookup(unread.collect()));
         }
         // Only a scan shows that this is the right zone for a first fence.
@@ -288,14 +288,14 @@ impl<'a> Schedule<'a> {
         match self.owner.advance(&self.mirror.zone, self.desired.position) {
             Ok(fence) => Some(Step::Write(self.batch(fence, now))),
             Err(why) => {
-                self.fence_failed(Failure::failed(why));
+                self.handle_fence_failure(Failure::failed(why));
                 None
             }
         }
     }
 
     /// Returns `true` if writes wait for the lookup of a name, so that it can share their batch.
-    fn precedes_writes(&self, name: &DnsName, now: Instant) -> bool {
+    fn must_look_up_before_writes(&self, name: &DnsName, now: Instant) -> bool {
         let Some(unread) = self.entries.get(name) else { return false };
         let is_failing = self.lookups.count() > 0;
         // A scan that is merely slow will soon fill the batch, and a write could restart it.

@@ -19,7 +19,7 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
-use super::summary::{DeliverySummary, OverrideState, OverrideSummary, RecordReader, why_blocked};
+use super::summary::{DeliverySummary, IntentReader, OverrideState, OverrideSummary, why_blocked};
 use crate::access::expiry;
 use crate::view::View;
 
@@ -466,7 +466,7 @@ fn overrides_for_alert(view: &View, key: &AlertKey) -> Vec<OverrideSummary> {
     let Some(status) = key.service().and_then(|id| view.services.get(&id)) else {
         return Vec::new();
     };
-    OverrideSummary::all(status, &RecordReader::new(view).of(status))
+    OverrideSummary::all(status, &IntentReader::new(view).of(status))
 }
 
 /// Says which overrides of a service are unmet, and why.
@@ -491,7 +491,7 @@ fn strongest_pool_override(
 ) -> Option<Intent> {
     let pool = pool.parse().ok()?;
     let mut records = overrides_for_alert(view, key).into_iter().map(|it| it.record);
-    records.find(|record| record.applies(effect) && record.selector.covers_pool(&pool))
+    records.find(|record| record.has_active_effect(effect) && record.selector.covers_pool(&pool))
 }
 
 /// Returns the pin that keeps a service on its pool, although an endpoint elsewhere is up.

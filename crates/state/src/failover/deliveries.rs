@@ -27,7 +27,7 @@ impl ServiceState {
 
     /// Returns what a provider answers in place of the current answer.
     pub(crate) fn outdated_provider_answer(&self, delivery: &Delivery) -> OutdatedAnswer {
-        delivery.outdated(&self.spec, &self.hosts, self.epoch, &self.selection.served)
+        delivery.outdated_answer(&self.spec, &self.hosts, self.epoch, &self.selection.served)
     }
 
     /// Returns the longest TTL at a provider; zero without one.
@@ -79,10 +79,10 @@ impl State {
         if delivery.digest != digest {
             delivery.digest = digest;
             delivery.decided_index = self.data.index;
-            delivery.fall_behind(now);
+            delivery.start_lag(now);
         }
         if delivery.due().is_some_and(|due| due <= now) {
-            delivery.fall_behind(now).overdue = true;
+            delivery.start_lag(now).overdue = true;
         }
         delivery
     }

@@ -5,7 +5,7 @@
 
 use alloc::collections::BTreeSet;
 
-use holdfast_failover::pipeline::avoidance;
+use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::EXPECTED_DOWNTIME;
 use holdfast_types::spec::Mode;
@@ -36,10 +36,9 @@ impl State {
         }
         let service = self.data.services.get(id)?;
         let records = self.operator_intents(service);
-        let drained = service
-            .spec
-            .endpoints()
-            .filter(|(pool, endpoint)| avoidance(&records, &pool.name, &endpoint.name).is_some());
+        let drained = service.spec.endpoints().filter(|(pool, endpoint)| {
+            strongest_avoiding_intent(&records, &pool.name, &endpoint.name).is_some()
+        });
         let mut planned = self.endpoints_in_maintenance(&service.spec);
         planned.extend(drained.map(|(_, endpoint)| endpoint.name.clone()));
         let is_observed_only = service.spec.failover.mode == Mode::Observe;

@@ -10,7 +10,7 @@ use holdfast_failover::decision::EndpointHealth;
 use holdfast_failover::ejection::{self, Candidate};
 use holdfast_failover::intent::{Intent, Precedence};
 use holdfast_failover::observation::ObserverState;
-use holdfast_failover::pipeline::{avoidance, pin_in_force};
+use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::EndpointName;
 use holdfast_types::spec::{AddressFamily, Service};
@@ -115,7 +115,7 @@ impl ServiceState {
                 .get(&endpoint.name)
                 .filter(|it| it.judged == Verdict::Up && it.forced.is_none())?;
             // What a manual failover has left can still replace its failing target.
-            let avoided_by = avoidance(records, &pool.name, &endpoint.name);
+            let avoided_by = strongest_avoiding_intent(records, &pool.name, &endpoint.name);
             if avoided_by.is_some_and(|record| record.precedence() != Precedence::Failover) {
                 return None;
             }
@@ -129,6 +129,6 @@ impl ServiceState {
                 is_ejected: state.ejected && failure_percent > 0,
             })
         });
-        ejection::ejected(&self.spec, &candidates.collect::<Vec<_>>())
+        ejection::ejected_endpoints(&self.spec, &candidates.collect::<Vec<_>>())
     }
 }

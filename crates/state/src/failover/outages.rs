@@ -75,7 +75,7 @@ pub(crate) fn outage_from_failure_count(dead: usize, answer: &OutdatedAnswer) ->
     match dead {
         _ if answer.is_empty => Outage::Major,
         0 => Outage::None,
-        _ if dead == answer.destinations() => Outage::Major,
+        _ if dead == answer.destination_count() => Outage::Major,
         _ => Outage::Partial,
     }
 }

@@ -18,7 +18,7 @@ use core::time::Duration;
 use holdfast_failover::decision::{Basis, Selection, Served};
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelector};
 use holdfast_failover::overrides::{FAILOVER_REASON, Override, Scope, TrafficGoal};
-use holdfast_failover::pipeline::{avoidance, pin_in_force};
+use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{PoolName, ResourceName, ServiceId};
@@ -297,7 +297,7 @@ impl State {
             let pool = service.pool_named(&it.pool);
             pool.is_some_and(|pool| {
                 self.forced_or_fresh_verdict(service, pool, &it.endpoint) == Verdict::Up
-            }) && avoidance(records, &it.pool, &it.endpoint).is_none()
+            }) && strongest_avoiding_intent(records, &it.pool, &it.endpoint).is_none()
         };
         let answer = &service.selection;
         if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {
@@ -308,8 +308,10 @@ impl State {
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
             return Err(request.override_rejection(pin));
         }
-        let mut drains =
-            answer.served.iter().filter_map(|it| avoidance(records, &it.pool, &it.endpoint));
+        let mut drains = answer
+            .served
+            .iter()
+            .filter_map(|it| strongest_avoiding_intent(records, &it.pool, &it.endpoint));
         if answer.basis != Basis::AllDown
             && let Some(failover) = drains.find(|it| matches!(it.owner, IntentOwner::Failover(_)))
         {
@@ -355,7 +357,8 @@ impl ServiceState {
     ) -> Result<(), Rejection> {
         let records = &self.guidance.intents;
         if let Some(serving) = self.selection.active.as_ref().filter(|serving| *serving != pool) {
-            let preferences = records.iter().filter(|record| record.applies(IntentEffect::Prefer));
+            let preferences =
+                records.iter().filter(|record| record.has_active_effect(IntentEffect::Prefer));
             let preferences = preferences.filter(|record| record.selector.covers_pool(serving));
             return Err(match preferences.max_by_key(|record| record.precedence()) {
                 Some(record) => request.override_rejection(record),
@@ -376,7 +379,7 @@ impl ServiceState {
             ));
         }
         let was_left = |served: &&Served| {
-            let record = avoidance(records, &served.pool, &served.endpoint);
+            let record = strongest_avoiding_intent(records, &served.pool, &served.endpoint);
             record.is_some_and(|record| matches!(record.owner, IntentOwner::Failover(_)))
         };
         self.selection

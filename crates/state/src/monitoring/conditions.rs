@@ -613,7 +613,7 @@ fn of_incident(
 /// Returns the conditions of the DNS providers whose requests keep failing.
 fn failing_provider_conditions(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Condition)> {
     let family = AlertFamily::DnsProviderLags;
-    let failing = data.failing_providers.iter().filter(|(_, it)| it.alerts_at() <= data.at);
+    let failing = data.failing_providers.iter().filter(|(_, it)| it.alert_time() <= data.at);
     failing.map(move |(name, failure)| {
         let owner = data.owners.get(&format!("dnsprovider/{name}"));
         let labels = [

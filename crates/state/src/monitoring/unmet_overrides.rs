@@ -70,7 +70,7 @@ pub(super) fn is_preferred_pool_lost(service: &ServiceState, pool: &Pool) -> boo
     let records = &service.guidance.intents;
     service.selection.basis != Basis::AllDown
         && records.iter().any(|record| {
-            record.applies(IntentEffect::Prefer)
+            record.has_active_effect(IntentEffect::Prefer)
                 && record.selector.covers_pool(&pool.name)
                 && record.status(records, &service.spec, &service.selection) == IntentStatus::Unmet
         })

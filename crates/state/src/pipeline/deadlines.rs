@@ -166,7 +166,7 @@ impl State {
 
     fn monitoring_timer(&self) -> Option<Timer> {
         let (data, index) = (&*self.data, &*self.index);
-        let providers = data.failing_providers.values().map(ProviderFailure::alerts_at);
+        let providers = data.failing_providers.values().map(ProviderFailure::alert_time);
         earliest(&[
             (TimerKind::ExpiryWarning, self.next_warning()),
             (TimerKind::SilenceWarning, self.next_silence_warning()),

@@ -215,7 +215,7 @@ impl State {
             .guidance
             .intents
             .iter()
-            .find(|it| it.owner == preference.owner && it.applies(whole));
+            .find(|it| it.owner == preference.owner && it.has_active_effect(whole));
         let pools =
             service.spec.pools.iter().filter(|it| preference.selector.covers_pool(&it.name));
         let best = pools.min_by_key(|pool| {
@@ -340,7 +340,11 @@ impl State {
         id: &ServiceId,
         reason: &str,
     ) -> Option<Event> {
-        let service = self.data.services.get(id).filter(|service| service.guidance.is_placed())?;
+        let service = self
+            .data
+            .services
+            .get(id)
+            .filter(|service| service.guidance.has_plan_or_evacuation())?;
         let regions =
             self.data.evacuations.keys().filter(|it| service.evacuation_record(it).is_some());
         let regions: Vec<RegionName> = regions.cloned().collect();

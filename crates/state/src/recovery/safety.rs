@@ -283,7 +283,7 @@ impl Situation<'_> {
             }
         }
         is_out |= pin.map_or(is_led_off, |pinned| *pinned != pool.name);
-        is_out |= pin.is_none() && self.guidance.evacuation_of(&pool.name).is_some();
+        is_out |= pin.is_none() && self.guidance.pool_evacuation(&pool.name).is_some();
         if is_out { Verdict::Down } else { verdict }
     }
 }

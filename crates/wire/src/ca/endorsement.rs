@@ -14,22 +14,23 @@ use crate::tls::CertificateFacts;
 const URI_PREFIX: &str = "urn:holdfast:endorsement:";
 
 /// The signed bytes. The prefix keeps them distinct from every certificate that the key signs.
-fn statement(public_key: &[u8]) -> Vec<u8> {
+fn bytes_to_sign(public_key: &[u8]) -> Vec<u8> {
     [URI_PREFIX.as_bytes(), public_key].concat()
 }
 
 /// Returns the alternative name in which `predecessor` endorses `successor`.
 pub(super) fn endorse(predecessor: &KeyPair, successor: &KeyPair) -> Result<SanType, CaError> {
     let signature =
-        predecessor.sign(&statement(&successor.subject_public_key_info())).map_err(library)?;
+        predecessor.sign(&bytes_to_sign(&successor.subject_public_key_info())).map_err(library)?;
     uri(format!("{URI_PREFIX}{}", HEXLOWER.encode(&signature)))
 }
 
 impl CertificateFacts {
     /// Whether this CA was created with the key of `predecessor`, to replace it.
     pub fn is_endorsed_by(&self, predecessor: &Self) -> bool {
-        let is_valid =
-            |signature: Vec<u8>| predecessor.has_signed(&statement(&self.public_key), &signature);
+        let is_valid = |signature: Vec<u8>| {
+            predecessor.has_signed(&bytes_to_sign(&self.public_key), &signature)
+        };
         self.is_signed_by(self) && self.endorsement().is_some_and(is_valid)
     }
 

@@ -74,12 +74,12 @@ impl CertificateFacts {
     }
 
     /// When a client starts to renew it: with a third of its lifetime left.
-    pub fn renewal_starts(&self) -> Timestamp {
+    pub fn renewal_start_time(&self) -> Timestamp {
         self.ends.before(Terms::of(self).lifetime / 3)
     }
 
     /// Whether this is a CA that Holdfast created for this cluster.
-    pub fn is_authority_of(&self, cluster: &str) -> bool {
+    pub fn is_cluster_authority(&self, cluster: &str) -> bool {
         let named = X509Certificate::from_der(self.der()).ok().and_then(|(_, it)| cluster_of(&it));
         self.holder.starts_with("holdfast CA ") && named.as_deref() == Some(cluster)
     }

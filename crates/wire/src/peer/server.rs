@@ -188,7 +188,7 @@ impl Entitled {
 
     fn check(&self, head: &pb::PeerMessage) -> Result<(), PeerRefusal> {
         if let Some((certificate, tls)) = &self.certificate
-            && tls.rejects(certificate)
+            && tls.is_certificate_revoked(certificate)
         {
             let serial = &certificate.serial;
             let why = format!(

@@ -108,13 +108,13 @@ impl LiveTls {
 
     /// From here on, the certificates with these serials are refused, and no others.
     pub fn revoke(&self, serials: BTreeSet<String>) {
-        self.enforce(serials.into_iter().map(RevocationRule::Serial).collect());
+        self.enforce_revocations(serials.into_iter().map(RevocationRule::Serial).collect());
     }
 
     /// From here on, the certificates that this list covers are refused, and no others.
     ///
     /// Connections to other agents stay, unless one of them showed such a certificate.
-    pub fn enforce(&self, list: RevocationList) {
+    pub fn enforce_revocations(&self, list: RevocationList) {
         if *self.trust.borrow().revoked == list {
             return;
         }
@@ -225,28 +225,28 @@ impl ServerTls {
     }
 
     /// This server's certificate, and those that users and workloads have presented to it.
-    pub fn sightings(&self) -> Vec<Sighting> {
+    pub fn seen_certificates(&self) -> Vec<Sighting> {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };
         let own = CertificateFacts::all_in(&trust.borrow().material.cert_pem, "the certificate");
         let own = own.map(|chain| Sighting { chain: chain.into(), used: Instant::now() });
-        own.into_iter().chain(seen.sightings()).collect()
+        own.into_iter().chain(seen.seen_certificates()).collect()
     }
 
     /// Notes which of this server's CAs a client trusts, by their fingerprints.
-    pub fn note_trust(&self, serial: &str, fingerprints: &[String]) {
+    pub fn record_trusted_cas(&self, serial: &str, fingerprints: &[String]) {
         let Source::Live(trust, seen) = &self.source else { return };
         let material = trust.borrow().material.clone();
         let own = material.authorities().iter().map(|ca| ca.fingerprint.to_string());
-        seen.note_trust(serial, own.filter(|ca| fingerprints.contains(ca)).collect());
+        seen.record_trusted_cas(serial, own.filter(|ca| fingerprints.contains(ca)).collect());
     }
 
     /// Whether this certificate is revoked by its serial, its key or its holder.
-    pub fn rejects(&self, certificate: &CertificateFacts) -> bool {
+    pub fn is_certificate_revoked(&self, certificate: &CertificateFacts) -> bool {
         let Source::Live(trust, _) = &self.source else { return false };
         trust.borrow().revoked.covers(certificate.id())
     }
 
-    /// Whether this serial is revoked individually. Access checks need [`Self::rejects`].
+    /// Whether this serial is revoked individually. Access checks need [`Self::is_certificate_revoked`].
     pub fn has_revoked(&self, serial: &str) -> bool {
         matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.serials().contains(serial))
     }

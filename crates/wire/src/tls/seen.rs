@@ -126,13 +126,13 @@ impl Seen {
         Some(connections)
     }
 
-    pub(super) fn note_trust(&self, serial: &str, trusts: Vec<String>) {
+    pub(super) fn record_trusted_cas(&self, serial: &str, trusts: Vec<String>) {
         if let Some(entry) = self.lock().get_mut(serial) {
             entry.trusts = trusts;
         }
     }
 
-    pub(super) fn sightings(&self) -> Vec<Sighting> {
+    pub(super) fn seen_certificates(&self) -> Vec<Sighting> {
         let now = Instant::now();
         let mut seen = self.lock();
         for entry in seen.values_mut().filter(|entry| entry.is_connected()) {

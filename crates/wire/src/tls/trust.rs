@@ -164,11 +164,11 @@ impl<IO: AsyncRead + AsyncWrite + Unpin> AsyncWrite for Secured<IO> {
 #[derive(Debug)]
 pub(super) struct Unrevoked {
     usual: Arc<WebPkiServerVerifier>,
-    servers: Mutex<Servers>,
+    servers: Mutex<ServerCertificates>,
 }
 
 #[derive(Debug)]
-struct Servers {
+struct ServerCertificates {
     revoked: Arc<RevocationList>,
     /// The certificates that passed verification, by serial.
     accepted: BTreeMap<String, CertificateFacts>,
@@ -176,7 +176,10 @@ struct Servers {
 
 impl Unrevoked {
     pub(super) fn new(usual: Arc<WebPkiServerVerifier>, revoked: Arc<RevocationList>) -> Self {
-        Self { usual, servers: Mutex::new(Servers { revoked, accepted: BTreeMap::new() }) }
+        Self {
+            usual,
+            servers: Mutex::new(ServerCertificates { revoked, accepted: BTreeMap::new() }),
+        }
     }
 
     /// Refuses these from now on. Returns whether it may have accepted one of them before.

@@ -33,7 +33,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::AgentId;
 use holdfast_types::spec::CheckKind;
-use holdfast_wire::agent::encode_health;
+use holdfast_wire::agent::encode_heartbeat_health;
 use holdfast_wire::peer::{MessageKind, PeerRefusal, RefusalReason, WireError};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -134,7 +134,7 @@ impl Heartbeats {
                 .await
                 .map_err(WireError::Refused);
         }
-        let body = encode_health(targets, is_failing);
+        let body = encode_heartbeat_health(targets, is_failing);
         let sent = self.peers.call(
             leader,
             MessageKind::Heartbeat,

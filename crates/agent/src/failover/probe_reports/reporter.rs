@@ -293,7 +293,7 @@ impl Reporter {
         progress: &mut Progress,
     ) -> Result<Option<BulletinReply>, String> {
         for status in self.redeclared(progress) {
-            self.digest.repeat_unrecorded(&status, self.agent);
+            self.digest.resend_unrecorded_opinions(&status, self.agent);
         }
         let (mut after, mut last) = (None, None);
         loop {
@@ -342,7 +342,7 @@ impl Reporter {
         }
         if version < WRITER_DIAGNOSIS {
             for failure in observations.iter_mut().filter_map(|it| it.failure.as_mut()) {
-                failure.kind = failure.kind.undiagnosed();
+                failure.kind = failure.kind.without_diagnosis();
             }
         }
         if version < ABSTENTION_REASONS {

@@ -82,7 +82,7 @@ impl Client for XdsClient {
 
     fn refresh(&mut self) -> Result<bool, Status> {
         if let Some((tls, certificate)) = &self.certificate
-            && tls.rejects(certificate)
+            && tls.is_certificate_revoked(certificate)
         {
             let serial = &certificate.serial;
             return Err(Status::unauthenticated(format!(

@@ -20,7 +20,7 @@ use crate::network::IDENTIFY;
 impl Group {
     /// Returns the successor of a leader that has to stop: if possible, one that can lead now.
     pub(crate) async fn successor(&self) -> Option<AgentId> {
-        let candidates = self.candidates();
+        let candidates = self.successor_candidates();
         for (_, id) in candidates.iter().rev() {
             if self.can_lead(*id, self.0.config.timings.heartbeat).await {
                 return Some(*id);
@@ -41,7 +41,7 @@ impl Group {
     }
 
     /// Returns the other voters that respond to this leader, sorted by their last log index.
-    pub(super) fn candidates(&self) -> Vec<(Option<u64>, AgentId)> {
+    pub(super) fn successor_candidates(&self) -> Vec<(Option<u64>, AgentId)> {
         let Ok(raft) = self.raft() else { return Vec::new() };
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();

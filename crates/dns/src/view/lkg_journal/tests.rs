@@ -79,7 +79,7 @@ impl Fixture {
     }
 
     fn load_with(&self, journal: &[u8]) -> Result<u64, LkgError> {
-        fs::write(path_for(&self.file.full_path()), journal).expect("writes");
+        fs::write(journal_path(&self.file.full_path()), journal).expect("writes");
         self.file.load().map(|view| view.expect("exists").index)
     }
 
@@ -184,7 +184,7 @@ async fn a_torn_entry_is_ignored_and_earlier_damage_is_reported() {
 #[tokio::test(start_paused = true)]
 async fn the_next_change_repairs_a_truncated_file_or_journal() {
     let mut fixture = Fixture::start(NAMES, ANSWER_JOURNAL).await;
-    for path in [fixture.file.full_path(), path_for(&fixture.file.full_path())] {
+    for path in [fixture.file.full_path(), journal_path(&fixture.file.full_path())] {
         fixture.change().await;
         fs::write(path, b"").expect("truncates");
         fixture.change().await;

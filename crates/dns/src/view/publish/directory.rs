@@ -83,7 +83,7 @@ impl Directory {
     /// The zones of other regions that lie below a global zone, and share no name server with it.
     ///
     /// A shared name server must answer: resolvers stop asking one that refers them to itself.
-    pub(super) fn delegated(&self, views: &Views) -> Self {
+    pub(super) fn delegated_zones(&self, views: &Views) -> Self {
         let Some(global) = views.get(&GroupId::GLOBAL) else { return Self::default() };
         let mut routes = BTreeMap::new();
         for view in views.values().filter(|view| view.is_foreign()) {

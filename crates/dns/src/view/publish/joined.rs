@@ -37,7 +37,7 @@ impl Joined {
         let is_whole = views.contains_key(&GroupId::GLOBAL)
             && views.values().all(is_live)
             && directory.routes.values().all(|route| matches!(route, Route::Lane(_)));
-        let delegated = directory.delegated(&views);
+        let delegated = directory.delegated_zones(&views);
         Self { views, directory, delegated, is_partial: !is_whole }
     }
 

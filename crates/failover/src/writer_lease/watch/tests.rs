@@ -54,7 +54,7 @@ fn grants(guarded: bool, withdrawal: Option<Withdrawal>) -> Authorizations {
 
 fn log() -> RenewalLog {
     let mut log = RenewalLog::default();
-    log.lead(1, ELECTED);
+    log.record_election_win(1, ELECTED);
     log.record(guard("primary"), Duration::from_secs(91));
     log.record(LeaseHolder::Agent(AgentId(2)), Duration::from_secs(93));
     log.record(LeaseHolder::Agent(AgentId(3)), Duration::from_secs(98));
@@ -66,10 +66,10 @@ fn watch_withdrawal(guarded: bool) -> LeaseWatch {
     let mut watch = LeaseWatch::new(AgentId(1));
     watch.see(&grants(guarded, None), 0, ELECTED);
     watch.see(&grants(guarded, awaiting(&[2, 3], true)), 0, WITHDRAWN);
-    assert!(watch.lacks_renewals());
+    assert!(watch.needs_renewal_ages());
     assert_eq!(counts_from(&watch), 100);
-    watch.count_from(&log().ages(1, WITHDRAWN), WITHDRAWN);
-    assert!(!watch.lacks_renewals());
+    watch.apply_renewal_ages(&log().ages(1, WITHDRAWN), WITHDRAWN);
+    assert!(!watch.needs_renewal_ages());
     watch
 }
 
@@ -109,7 +109,7 @@ fn an_expiry_is_repeated_only_after_another_lease() {
 fn a_grant_that_begins_withdrawn_may_have_been_renewed_in_another_group() {
     let mut watch = LeaseWatch::new(AgentId(1));
     watch.see(&grants(true, awaiting(&[], true)), 0, WITHDRAWN);
-    watch.count_from(&log().ages(1, WITHDRAWN), WITHDRAWN);
+    watch.apply_renewal_ages(&log().ages(1, WITHDRAWN), WITHDRAWN);
     assert_eq!(counts_from(&watch), 100);
 }
 

@@ -17,8 +17,8 @@ use tokio::net::TcpStream;
 
 use self::variables::{SETTINGS, STATUS, Variables};
 use super::{
-    Connection, READ_LIMIT, Replication, Report, awaits_standby, lacks_tls, malformed,
-    misconfigured, overloaded, printable, take, unhealthy, unwritable,
+    Connection, READ_LIMIT, Replication, Report, awaiting_standby_error, lacks_tls, malformed,
+    misconfigured, overloaded_error, printable, take, unhealthy, unwritable_error,
 };
 use crate::attribution::{Step, Stop};
 use crate::connect::broken;
@@ -66,15 +66,15 @@ pub(super) async fn probe(
     let (channels, variables) = found?;
     let replication = judge(&channels, &variables)?;
     if replication == Replication::Primary
-        && course.net.tests_writes()
+        && course.net.are_write_tests_enabled()
         && let Some(commits) = variables.semi_sync_progress()?
         && course.net.progress.has_stalled(course.spec, commits).await
     {
-        return Err(awaits_standby(
+        return Err(awaiting_standby_error(
             "commits hang: a semi-synchronous replica does not acknowledge them",
         ));
     }
-    Ok(Report { replication, positions: variables.positions() })
+    Ok(Report { replication, positions: variables.replication_positions() })
 }
 
 struct Greeting {
@@ -202,7 +202,7 @@ impl Session {
         };
         let mut variables = Variables::default();
         variables.extend(self.query(SETTINGS).await?.ok_or_else(malformed)?);
-        if variables.needs_status() {
+        if variables.needs_status_query() {
             variables.extend(self.query(STATUS).await?.ok_or_else(malformed)?);
         }
         Ok((channels, variables))
@@ -322,8 +322,8 @@ fn server_error(body: &[u8]) -> Stop {
         // The account lacks a privilege, or exceeds its own limit of connections, rows or time.
         1104 | 1142 | 1143 | 1203 | 1226 | 1227 | 1969 | 3024 => misconfigured(detail),
         // The server is out of memory, connections or threads.
-        1037 | 1040 | 1041 | 1135 => overloaded(detail),
-        1021 => unwritable("the server cannot write: its disk is full (error 1021)"),
+        1037 | 1040 | 1041 | 1135 => overloaded_error(detail),
+        1021 => unwritable_error("the server cannot write: its disk is full (error 1021)"),
         _ => unhealthy(detail),
     }
 }

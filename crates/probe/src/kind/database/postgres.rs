@@ -16,8 +16,8 @@ use tokio::net::TcpStream;
 
 use self::errors::server_error;
 use super::{
-    Connection, Position, Replication, Report, awaits_standby, lacks_tls, malformed, misconfigured,
-    number, overloaded, printable, unhealthy, unwritable,
+    Connection, Position, Replication, Report, awaiting_standby_error, lacks_tls, malformed,
+    misconfigured, number, overloaded_error, printable, unhealthy, unwritable_error,
 };
 use crate::attribution::{Step, Stop, abstained};
 use crate::connect::broken;
@@ -43,36 +43,38 @@ pub(super) async fn probe(
         tcp.write_all(&request).await.map_err(|error| broken(Phase::Send, &error))?;
         match tcp.read_u8().await.map_err(|error| broken(Phase::FirstByte, &error))? {
             b'S' => {}
-            b'E' => return Err(cannot_fork()),
+            b'E' => return Err(cannot_fork_error()),
             _ => return Err(lacks_tls()),
         }
     }
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
-    let tests_writes = course.net.tests_writes();
+    let tests_writes = course.net.are_write_tests_enabled();
     let rows = query(&mut connection, tests_writes).await;
     let mut terminate = BytesMut::new();
     frontend::terminate(&mut terminate);
     connection.close(&terminate).await;
     let (role, wal) = rows?;
-    if let Some(Wal { end, is_awaited: true }) = wal
+    if let Some(WalState { end, is_awaited: true }) = wal
         && tests_writes
         && course.net.progress.has_stalled(course.spec, end.offset).await
     {
-        return Err(unwritable("the server cannot write: its disk does not complete a WAL write"));
+        return Err(unwritable_error(
+            "the server cannot write: its disk does not complete a WAL write",
+        ));
     }
     Ok(Report { replication: judge(&role)?, positions: wal.iter().map(|wal| wal.end).collect() })
 }
 
 /// The state of a server's write-ahead log.
 #[derive(Debug, Clone, Copy)]
-struct Wal {
+struct WalState {
     end: Position,
     /// Whether a process waits to write or flush it.
     is_awaited: bool,
 }
 
-impl Wal {
+impl WalState {
     fn parse(row: &str) -> Option<Self> {
         let values: Vec<&str> = row.split('|').collect();
         let [system, timeline, offset, waits] = values[..] else { return None };
@@ -85,8 +87,8 @@ impl Wal {
     }
 }
 
-fn cannot_fork() -> Stop {
-    overloaded("the server cannot start a process for the connection")
+fn cannot_fork_error() -> Stop {
+    overloaded_error("the server cannot start a process for the connection")
 }
 
 fn encode(write: impl FnOnce(&mut BytesMut) -> io::Result<()>) -> Step<BytesMut> {
@@ -101,7 +103,7 @@ async fn receive(connection: &mut Connection, wanted: &[u8]) -> Step<Vec<u8>> {
         let head = connection.read(5).await?;
         // "could not fork" is sent without a length.
         if head == b"Ecoul" {
-            return Err(cannot_fork());
+            return Err(cannot_fork_error());
         }
         let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
         let body = connection.read(length.checked_sub(4).ok_or_else(malformed)?).await?;
@@ -165,7 +167,10 @@ async fn scram(connection: &mut Connection, password: &str) -> Step {
 }
 
 /// Returns the row about the role, and the state of the WAL if the user may read it.
-async fn query(connection: &mut Connection, tests_writes: bool) -> Step<(String, Option<Wal>)> {
+async fn query(
+    connection: &mut Connection,
+    tests_writes: bool,
+) -> Step<(String, Option<WalState>)> {
     receive(connection, b"Z").await?;
     let disk_test = if tests_writes { DISK_TEST } else { "" };
     let statements = [ROLE_QUERY, disk_test, WAL_QUERY].concat();
@@ -175,7 +180,7 @@ async fn query(connection: &mut Connection, tests_writes: bool) -> Step<(String,
     let mut wal = None;
     loop {
         match next_value(connection).await {
-            Ok(Some(row)) => wal = Wal::parse(&row),
+            Ok(Some(row)) => wal = WalState::parse(&row),
             Err(Stop::Fail(failure)) if failure.kind != FailureKind::Status => {
                 // Commits that wait for a standby come first, because a detach may release them.
                 return Err(match judge(&role) {
@@ -211,12 +216,12 @@ fn judge(row: &str) -> Step<Replication> {
     }
     let required = required_standbys(names);
     if number(connected)? < required {
-        return Err(awaits_standby(format!(
+        return Err(awaiting_standby_error(format!(
             "commits hang: {connected} of {required} synchronous standbys are connected"
         )));
     }
     if waits == "t" {
-        return Err(awaits_standby(
+        return Err(awaiting_standby_error(
             "commits hang: a synchronous standby does not acknowledge them",
         ));
     }

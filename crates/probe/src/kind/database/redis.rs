@@ -6,8 +6,8 @@ use holdfast_types::spec::DatabaseCheck;
 use tokio::net::TcpStream;
 
 use super::{
-    Connection, Replication, Report, awaits_standby, malformed, misconfigured, number, overloaded,
-    printable, unhealthy, unwritable,
+    Connection, Replication, Report, awaiting_standby_error, malformed, misconfigured, number,
+    overloaded_error, printable, unhealthy, unwritable_error,
 };
 use crate::attribution::{Step, Stop};
 use crate::prober::ProbeContext;
@@ -33,7 +33,8 @@ pub(super) async fn probe(
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
     let is_own_port = check.port.is_none_or(|port| port == course.spec.endpoint.port);
-    let found = replication(&mut connection, is_own_port, course.net.tests_writes()).await;
+    let found =
+        replication(&mut connection, is_own_port, course.net.are_write_tests_enabled()).await;
     // Redis prefers a plain close to QUIT.
     connection.close(&[]).await;
     // Pings pass down a chain of replicas, so their lag needs no positions.
@@ -57,7 +58,7 @@ async fn log_in(connection: &mut Connection, check: &DatabaseCheck) -> Step {
 }
 
 /// Sends `PING` and `INFO` in one round trip, and returns the fields of all sections.
-async fn info(connection: &mut Connection) -> Step<String> {
+async fn fetch_info(connection: &mut Connection) -> Step<String> {
     let mut requests = encode(&["PING"]) + &encode(&["INFO", "replication"]);
     requests.extend(OPTIONAL_SECTIONS.map(|section| encode(&["INFO", section])));
     connection.send(requests.as_bytes()).await?;
@@ -80,7 +81,7 @@ async fn replication(
     is_own_port: bool,
     tests_writes: bool,
 ) -> Step<Replication> {
-    let info = info(connection).await?;
+    let info = fetch_info(connection).await?;
     if field(&info, "sentinel_masters").is_some() {
         if !is_own_port {
             return Err(misconfigured(
@@ -109,14 +110,14 @@ async fn replication(
         let setting = call(connection, &["CONFIG", "GET", "min-replicas-to-write"]).await?;
         let required: u64 = setting.ok().and_then(|text| text.parse().ok()).unwrap_or(1);
         if number(good)? < required {
-            return Err(awaits_standby(format!(
+            return Err(awaiting_standby_error(format!(
                 "writes are refused: {good} of {required} required replicas are in sync"
             )));
         }
     }
     // A replica holds the same data, so a failover would not help.
     if tests_writes && is_out_of_memory(&info) {
-        return Err(overloaded("writes are refused: the server has reached maxmemory"));
+        return Err(overloaded_error("writes are refused: the server has reached maxmemory"));
     }
     Ok(Replication::Primary)
 }
@@ -162,10 +163,10 @@ fn field<'a>(info: &'a str, name: &str) -> Option<&'a str> {
 fn server_error(error: String) -> Stop {
     match error.split(' ').next().unwrap_or_default() {
         "NOAUTH" | "NOPERM" | "DENIED" => misconfigured(error),
-        "MISCONF" => unwritable(error),
-        "BUSY" => overloaded(error),
+        "MISCONF" => unwritable_error(error),
+        "BUSY" => overloaded_error(error),
         _ if error.starts_with("ERR unknown command") => misconfigured(error),
-        _ if error.starts_with(TOO_MANY_CLIENTS) => overloaded(error),
+        _ if error.starts_with(TOO_MANY_CLIENTS) => overloaded_error(error),
         _ => unhealthy(error),
     }
 }

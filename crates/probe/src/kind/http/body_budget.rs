@@ -121,7 +121,7 @@ impl Reservation {
     }
 
     /// Waits until the body may be searched. Services take turns.
-    pub(super) async fn search_turn(&self) -> BodySearchPermit {
+    pub(super) async fn acquire_search_permit(&self) -> BodySearchPermit {
         let mut permits = vec![acquire(&self.share.search).await];
         if self.share.is_slow() {
             permits.push(acquire(&self.budget.slow_searches).await);
@@ -170,15 +170,16 @@ mod tests {
     async fn a_slow_search_delays_only_its_own_service() {
         let budget = Arc::<BodyBudget>::default();
         let slow = reservation(&budget, "stream");
-        let _turn = slow.search_turn().await;
-        assert!(reservation(&budget, "stream").search_turn().now_or_never().is_none());
-        assert!(reservation(&budget, "shop").search_turn().now_or_never().is_some());
+        let _turn = slow.acquire_search_permit().await;
+        assert!(reservation(&budget, "stream").acquire_search_permit().now_or_never().is_none());
+        assert!(reservation(&budget, "shop").acquire_search_permit().now_or_never().is_some());
     }
 
     #[tokio::test(start_paused = true)]
     async fn any_number_of_slow_services_leaves_threads_for_the_others() {
         let budget = Arc::<BodyBudget>::default();
-        let start = |service: &str| reservation(&budget, service).search_turn().now_or_never();
+        let start =
+            |service: &str| reservation(&budget, service).acquire_search_permit().now_or_never();
         let slow = ["a", "b", "c", "d", "e", "f"];
         for service in slow {
             let _turn = start(service).expect("a free thread");

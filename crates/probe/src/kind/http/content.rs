@@ -16,7 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::body_budget::Reservation;
 use super::response::Response;
-use crate::attribution::{Step, Stop, abstained, combine};
+use crate::attribution::{Step, Stop, abstained, combine_conditions};
 use crate::exchange::{Answer, BODY_LIMIT};
 use crate::expect::{Patterns, contains};
 use crate::prober::ProbeContext;
@@ -26,9 +26,9 @@ use crate::trace::{Awaited, Trace};
 const WINDOW_GROWTH_FACTOR: usize = 4;
 
 /// Receives the name and value of each extraction, even if an assertion fails: a cleanup needs them.
-pub(crate) type Store<'a> = &'a mut (dyn FnMut(&mut Trace, String, String) + Send);
+pub(crate) type ExtractionSink<'a> = &'a mut (dyn FnMut(&mut Trace, String, String) + Send);
 
-/// The [`Store`] of a check that extracts nothing.
+/// The [`ExtractionSink`] of a check that extracts nothing.
 pub(super) fn discard(_: &mut Trace, _: String, _: String) {}
 
 /// What one window of a body shows.
@@ -42,7 +42,7 @@ struct BodyWindowResult {
 
 impl BodyWindowResult {
     /// Stores the values. Returns `true` if the outcome is final, and then keeps the notes too.
-    fn report(&mut self, trace: &mut Trace, store: Store<'_>, is_at_limit: bool) -> bool {
+    fn report(&mut self, trace: &mut Trace, store: ExtractionSink<'_>, is_at_limit: bool) -> bool {
         for (name, value) in std::mem::take(&mut self.values) {
             store(trace, name, value);
         }
@@ -60,41 +60,55 @@ pub(super) async fn check(
     check: &HttpCheck,
     extractions: &[Extraction],
     answer: Answer,
-    store: Store<'_>,
+    store: ExtractionSink<'_>,
 ) -> Step {
     let net = course.net;
     let now = net.now();
     let trace = &mut *course.trace;
     let limit = check.max_body_bytes.unwrap_or(HttpCheck::DEFAULT_BODY_BYTES) as usize;
     let mut window = BODY_LIMIT.min(limit);
-    let mut examined =
-        examine(&answer, window, check, extractions, &net.patterns, now, trace.scratch());
+    let mut examined = examine_body_window(
+        &answer,
+        window,
+        check,
+        extractions,
+        &net.patterns,
+        now,
+        trace.new_scratch_trace(),
+    );
     if examined.report(trace, &mut *store, window == limit) {
         return examined.outcome;
     }
     let mut reserved = Reservation::new(&net.bodies, &course.spec.target.service);
-    reserved.grow(answer.rest.as_ref().map_or(0, |rest| rest.read_ahead()))?;
+    reserved.grow(answer.rest.as_ref().map_or(0, |rest| rest.read_ahead_bytes()))?;
     let wanted = text_that_passes_check(check, &answer).filter(|_| extractions.is_empty());
-    let mut buffer = Buffer { answer, reserved };
+    let mut buffer = BufferedResponse { answer, reserved };
     loop {
         window = window.saturating_mul(WINDOW_GROWTH_FACTOR).min(limit);
         buffer.fill(trace, window, wanted).await?;
 
-        trace.begin_search();
-        let turn = buffer.reserved.search_turn().await;
+        trace.begin_body_search();
+        let turn = buffer.reserved.acquire_search_permit().await;
         let check = check.clone();
         let extractions = extractions.to_vec();
         let patterns = Arc::clone(&net.patterns);
-        let notes = trace.scratch();
+        let notes = trace.new_scratch_trace();
         // The thread owns its share of the budget, because it can outlive the probe's deadline.
         let search = spawn_blocking(move || {
-            let examined =
-                examine(&buffer.answer, window, &check, &extractions, &patterns, now, notes);
+            let examined = examine_body_window(
+                &buffer.answer,
+                window,
+                &check,
+                &extractions,
+                &patterns,
+                now,
+                notes,
+            );
             drop(turn);
             (buffer, examined)
         });
         let searched = search.await;
-        trace.end_search();
+        trace.end_body_search();
         (buffer, examined) =
             searched.map_err(|error| abstained(AbstentionKind::Resources, error.to_string()))?;
         if examined.report(trace, &mut *store, window == limit) {
@@ -110,7 +124,7 @@ fn text_that_passes_check<'a>(check: &'a HttpCheck, answer: &Answer) -> Option<&
     decides.then_some(text.as_bytes())
 }
 
-fn examine(
+fn examine_body_window(
     answer: &Answer,
     window: usize,
     check: &HttpCheck,
@@ -126,14 +140,14 @@ fn examine(
     };
     for assertion in &check.assertions {
         if !matches!(outcome, Err(Stop::Fail(_))) {
-            outcome = combine(outcome, response.check(&mut notes, assertion));
+            outcome = combine_conditions(outcome, response.check(&mut notes, assertion));
         }
     }
     let mut values = Vec::new();
     for extraction in extractions {
         match response.extract(extraction) {
             Ok(value) => values.push((extraction.name.clone(), value)),
-            Err(stop) => outcome = combine(outcome, Err(stop)),
+            Err(stop) => outcome = combine_conditions(outcome, Err(stop)),
         }
     }
     let needs_more = matches!(outcome, Err(Stop::Abstain(_))) && response.is_truncated();
@@ -141,12 +155,12 @@ fn examine(
 }
 
 /// A response with the budget that its body takes.
-struct Buffer {
+struct BufferedResponse {
     answer: Answer,
     reserved: Reservation,
 }
 
-impl Buffer {
+impl BufferedResponse {
     /// Reads until the body ends, is longer than `window`, or contains `wanted`.
     async fn fill(&mut self, trace: &mut Trace, window: usize, wanted: Option<&[u8]>) -> Step {
         trace.enter(Phase::Body);
@@ -194,7 +208,7 @@ mod tests {
         let mut trace = Trace::new(false);
         let answer = read_again(&mut trace, heard, &Method::GET, ReadExtent::End).await;
         let reserved = Reservation::new(&Arc::default(), &ServiceId::new("shop").expect("valid"));
-        let mut buffer = Buffer { answer: answer.expect("a response"), reserved };
+        let mut buffer = BufferedResponse { answer: answer.expect("a response"), reserved };
         assert_eq!(buffer.fill(&mut trace, 1 << 20, None).await, Ok(()));
         while buffer.reserved.grow(1 << 20).is_ok() {}
         let stop = buffer.fill(&mut trace, 2 << 20, None).await.expect_err("there is no room");

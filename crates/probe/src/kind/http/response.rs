@@ -13,9 +13,9 @@ use holdfast_types::spec::{
 use serde_json::Value;
 
 use crate::assertions::{ValueType, check_values, objection, violated};
-use crate::attribution::{Step, Stop, failed, limit_exceeded, misconfigured};
+use crate::attribution::{Step, Stop, failed, limit_exceeded_error, misconfigured};
 use crate::charset::to_utf8;
-use crate::encoding::{Decoded, decoded};
+use crate::encoding::{DecodedBody, decoded};
 use crate::exchange::Answer;
 use crate::expect::{self, Patterns, contains, excerpt};
 use crate::json_pointer::{self, Detail};
@@ -35,7 +35,7 @@ pub(super) struct Response<'a> {
     window: usize,
     patterns: &'a Patterns,
     now: Timestamp,
-    body: OnceCell<Step<Decoded<'a>>>,
+    body: OnceCell<Step<DecodedBody<'a>>>,
     converted: OnceCell<Option<String>>,
 }
 
@@ -49,7 +49,7 @@ impl<'a> Response<'a> {
         Self { answer, window, patterns, now, body: OnceCell::new(), converted: OnceCell::new() }
     }
 
-    fn body(&self) -> Step<&Decoded<'a>> {
+    fn body(&self) -> Step<&DecodedBody<'a>> {
         self.body.get_or_init(|| decoded(self.answer, self.window)).as_ref().map_err(Stop::clone)
     }
 
@@ -59,13 +59,13 @@ impl<'a> Response<'a> {
 
     fn too_long(&self) -> Stop {
         let window = self.window;
-        limit_exceeded(format!(
+        limit_exceeded_error(format!(
             "the body is longer than {window} bytes; raise max_body_bytes, or check a smaller page"
         ))
     }
 
     /// Returns the body in UTF-8, if it has another character encoding.
-    fn converted(&self) -> Option<&[u8]> {
+    fn transcoded_body(&self) -> Option<&[u8]> {
         let convert = || {
             let body = self.body().ok()?;
             // Half a character at the cut does not show that the body has another encoding.
@@ -83,7 +83,7 @@ impl<'a> Response<'a> {
     /// Returns the body as text, and as it came if that differs: servers mislabel UTF-8.
     fn decoded_and_raw_body(&self) -> Step<Vec<&[u8]>> {
         let raw: &[u8] = &self.body()?.bytes;
-        Ok(self.converted().into_iter().chain([raw]).collect())
+        Ok(self.transcoded_body().into_iter().chain([raw]).collect())
     }
 
     /// Abstains if the body is truncated, unless its beginning decides this comparison.
@@ -114,7 +114,7 @@ impl<'a> Response<'a> {
         }
         let mut found = json_pointer::find(&body.bytes, pointer, detail)?.ok();
         if found.is_none()
-            && let Some(converted) = self.converted()
+            && let Some(converted) = self.transcoded_body()
         {
             found = json_pointer::find(converted, pointer, detail)?.ok();
         }
@@ -174,7 +174,7 @@ impl<'a> Response<'a> {
         self.abstain_if_truncated(operator, operand)?;
         let mut compare = |body: &[u8]| expect::body(trace, self.patterns, expected, body);
         let Err(mismatch) = compare(&self.body()?.bytes) else { return Ok(()) };
-        compare(self.converted().ok_or(mismatch)?)
+        compare(self.transcoded_body().ok_or(mismatch)?)
     }
 
     /// Checks one assertion.
@@ -220,7 +220,9 @@ impl<'a> Response<'a> {
         let value = value.filter(|value| !value.is_empty());
         let value = value.ok_or_else(|| failure("it is missing or empty"))?;
         if value.len() > LONGEST_VALUE {
-            return Err(limit_exceeded(detail(&format!("it has more than {LONGEST_VALUE} bytes"))));
+            return Err(limit_exceeded_error(detail(&format!(
+                "it has more than {LONGEST_VALUE} bytes"
+            ))));
         }
         String::from_utf8(value).map_err(|_| failure("it is not UTF-8"))
     }

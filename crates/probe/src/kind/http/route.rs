@@ -19,7 +19,9 @@ use tokio_util::either::Either;
 
 use super::headers::Headers;
 use super::hop::{Hop, authority};
-use crate::attribution::{Step, Stop, dependency_failed, failed, limit_exceeded, misconfigured};
+use crate::attribution::{
+    Step, Stop, dependency_failed, failed, limit_exceeded_error, misconfigured,
+};
 use crate::connect::broken;
 use crate::connection_pool::{IdleConnection, Origin};
 use crate::exchange::{Answer, HEAD_LIMIT, HEAD_TOO_LARGE, MAX_HEADERS, ReadExtent, exchange};
@@ -280,7 +282,7 @@ pub(super) async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Step<Ans
     while !head.ends_with(b"\n\r\n") && !head.ends_with(b"\n\n") {
         head.push(stream.read_u8().await.map_err(|error| broken(Phase::FirstByte, &error))?);
         if head.len() > HEAD_LIMIT {
-            return Err(limit_exceeded(HEAD_TOO_LARGE));
+            return Err(limit_exceeded_error(HEAD_TOO_LARGE));
         }
         if !head.iter().zip(b"HTTP/").all(|(got, want)| got == want) {
             return Err(malformed(&"the status line and headers are missing"));
@@ -289,7 +291,7 @@ pub(super) async fn read_head(stream: &mut (impl AsyncRead + Unpin)) -> Step<Ans
     let mut fields = vec![httparse::EMPTY_HEADER; MAX_HEADERS];
     let mut parsed = httparse::Response::new(&mut fields);
     parsed.parse(&head).map_err(|error| match error {
-        httparse::Error::TooManyHeaders => limit_exceeded(HEAD_TOO_LARGE),
+        httparse::Error::TooManyHeaders => limit_exceeded_error(HEAD_TOO_LARGE),
         _ => malformed(&error),
     })?;
     let status =

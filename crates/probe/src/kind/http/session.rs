@@ -11,7 +11,7 @@ use holdfast_types::spec::{
 use hyper::HeaderMap;
 use hyper::header::{HeaderValue, SET_COOKIE};
 
-use super::content::{self, Store};
+use super::content::{self, ExtractionSink};
 use super::cookies::{CookieJar, pair_of};
 use super::hop::Hop;
 use super::oauth2::Bearer;
@@ -53,7 +53,11 @@ impl Fetched {
 
 impl Session<'_> {
     /// Sends the request and checks the response.
-    pub(crate) async fn run(&mut self, course: &mut ProbeContext<'_>, store: Store<'_>) -> Step {
+    pub(crate) async fn run(
+        &mut self,
+        course: &mut ProbeContext<'_>,
+        store: ExtractionSink<'_>,
+    ) -> Step {
         let check = self.check;
         let spec = course.spec;
         let first = Hop::first(&spec.endpoint, check, spec.service_name());
@@ -80,7 +84,7 @@ impl Session<'_> {
                 (FailureKind::Status, 401 | 403) => rejected = Some(bearer.header),
                 // The request may have had an effect, so it is not repeated.
                 (FailureKind::Status | FailureKind::Content, ..=500) => {
-                    bearer.suspect();
+                    bearer.mark_suspect();
                     return outcome;
                 }
                 _ => return outcome,
@@ -94,7 +98,7 @@ impl Session<'_> {
         course: &mut ProbeContext<'_>,
         fetched: Fetched,
         began: Duration,
-        store: Store<'_>,
+        store: ExtractionSink<'_>,
     ) -> Step {
         let check = self.check;
         let net = course.net;
@@ -108,7 +112,7 @@ impl Session<'_> {
                 (answer, None, Some(socket))
             }
         };
-        check_head(check, &answer, course.trace.head_at().saturating_sub(began))?;
+        check_head(check, &answer, course.trace.time_to_headers().saturating_sub(began))?;
         content::check(course, check, self.extractions, answer, store).await?;
         if let Some(socket) = socket {
             socket.run(course.trace, &net.patterns, &check.dialogue).await?;

@@ -10,7 +10,7 @@ use super::hop::Hop;
 use super::route::Route;
 use super::session::redact_headers;
 use crate::attribution::{Step, misconfigured};
-use crate::encoding::{Decoded, decoded};
+use crate::encoding::{DecodedBody, decoded};
 use crate::exchange::{Answer, ReadExtent};
 use crate::prober::ProbeContext;
 use crate::setting_error::SettingError;
@@ -65,7 +65,7 @@ impl UrlRequest<'_> {
         }
         let upto = ReadExtent::AllHeaders(&|_: &HeaderMap, _: &[u8]| false);
         let (answer, _) = Route::default().http1(course, hop, self.body, upto, None).await?;
-        let Decoded { bytes, is_truncated } = decoded(&answer, course.trace.body_limit())?;
+        let DecodedBody { bytes, is_truncated } = decoded(&answer, course.trace.body_limit())?;
         let body = bytes.into_owned();
         Ok(Answer { body, cut: is_truncated, rest: None, ..answer })
     }

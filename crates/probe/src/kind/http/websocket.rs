@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 
 use super::hop::Hop;
 use super::route::{Connection, Route, read_head};
-use crate::attribution::{Step, Stop, failed, limit_exceeded, misconfigured};
+use crate::attribution::{Step, Stop, failed, limit_exceeded_error, misconfigured};
 use crate::connect::broken;
 use crate::dialogue::{self, READ_LIMIT, Transport};
 use crate::exchange::Answer;
@@ -139,7 +139,7 @@ impl WebSocket {
         let room = if is_control { 125 } else { room };
         let length = usize::try_from(length).ok().filter(|length| *length <= room);
         let too_long = || {
-            limit_exceeded(format!(
+            limit_exceeded_error(format!(
                 "a WebSocket message is too long; at most {READ_LIMIT} bytes are read"
             ))
         };

@@ -46,7 +46,7 @@ async fn an_opinion_is_repeated_only_if_the_group_lacks_it() {
         let status = shop_status(&mut latest);
         status.endpoints[0].checks[0].opinions =
             CountedOpinions::new(opinions.into(), Arc::from([region.clone()]));
-        stage.digest.repeat_unrecorded(status, AgentId(1));
+        stage.digest.resend_unrecorded_opinions(status, AgentId(1));
         assert_eq!(stage.digest.take_changes().len(), repeated, "{case}");
     }
 }

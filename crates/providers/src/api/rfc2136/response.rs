@@ -21,7 +21,7 @@ pub(super) struct Response {
 }
 
 /// A record whose data has not been decoded.
-struct Opaque<'a> {
+struct UndecodedRecord<'a> {
     name: Name,
     record_type: RecordType,
     ttl: u32,
@@ -47,7 +47,7 @@ impl Response {
             Query::read(&mut decoder)?;
         }
         for _ in 0..answers {
-            let answer = Opaque::read(&mut decoder)?;
+            let answer = UndecodedRecord::read(&mut decoder)?;
             response.soas += usize::from(answer.record_type == RecordType::SOA);
             response.records.extend(answer.into_record());
         }
@@ -55,7 +55,7 @@ impl Response {
     }
 }
 
-impl<'a> Opaque<'a> {
+impl<'a> UndecodedRecord<'a> {
     fn read(decoder: &mut BinDecoder<'a>) -> Result<Self, DecodeError> {
         let name = Name::read(decoder)?;
         let record_type = decoder.read_u16()?.unverified().into();

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use holdfast_failover::decision::{Basis, Selection, Served};
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
 use holdfast_failover::overrides::{Order, Override};
-use holdfast_failover::pipeline::{avoidance, pin_in_force};
+use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::id::{EndpointName, PoolName};
@@ -100,7 +100,8 @@ pub(super) fn why_drained_endpoints_serve(
     records: &[Intent],
     selection: &Selection,
 ) -> Option<&'static str> {
-    let is_drained = |it: &Served| avoidance(records, &it.pool, &it.endpoint).is_some();
+    let is_drained =
+        |it: &Served| strongest_avoiding_intent(records, &it.pool, &it.endpoint).is_some();
     let is_pinned = pin_in_force(&status.spec, records).is_some();
     if selection.basis != Basis::Ordered || is_pinned || !selection.served.iter().all(is_drained) {
         return None;
@@ -125,8 +126,9 @@ pub(super) fn describe_excluding_override(
     };
     let alive: Vec<_> = pool.endpoints.iter().map(|it| &it.name).filter(is_alive).collect();
     let record = alive.iter().find_map(|endpoint| {
-        let mut forced = records.iter().filter(|record| record.applies(IntentEffect::ForceDown));
-        avoidance(records, name, endpoint)
+        let mut forced =
+            records.iter().filter(|record| record.has_active_effect(IntentEffect::ForceDown));
+        strongest_avoiding_intent(records, name, endpoint)
             .or_else(|| forced.find(|it| it.selector.covers(name, endpoint)))
     })?;
     (alive.len() >= usize::from(pool.min_up))

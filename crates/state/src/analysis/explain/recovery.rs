@@ -54,7 +54,7 @@ pub fn predicted_outage_recovery(
             "; if its whole site fails, the cluster's limits delay the commit by up to {wait}"
         );
     }
-    if losses.iter().any(|loss| loss.panics(&view.settings)) {
+    if losses.iter().any(|loss| loss.exceeds_panic_threshold(&view.settings)) {
         reason.text += "; a site outage would reach panic_percent, which keeps dead endpoints in DNS indefinitely";
     }
     if let Some(limit) = outage.probes.limit {

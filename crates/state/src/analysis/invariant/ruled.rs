@@ -113,8 +113,9 @@ fn regions_left(
         Event::Guided(change) => !matches!(change, GuidanceChange::RuleOverridden { .. }),
         other => matches!(other, Event::OverrideEnded { .. }),
     };
-    let is_guided =
-        guidance.is_placed() || guidance.fault.is_some() || !guidance.window_drains.is_empty();
+    let is_guided = guidance.has_plan_or_evacuation()
+        || guidance.fault.is_some()
+        || !guidance.window_drains.is_empty();
     if is_guided || events.iter().any(comes_first) {
         return None;
     }

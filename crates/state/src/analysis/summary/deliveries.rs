@@ -38,7 +38,7 @@ impl<'a> DeliverySummary<'a> {
             })
         };
         let summarize = |delivery: &'a Delivery| {
-            let outdated = delivery.outdated(
+            let outdated = delivery.outdated_answer(
                 &status.spec,
                 &status.hosts,
                 status.epoch,

@@ -12,7 +12,7 @@ use core::fmt;
 use holdfast_failover::capacity;
 use holdfast_failover::decision::{BlockReason, Served};
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
-use holdfast_failover::pipeline::{avoidance, pin_in_force};
+use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
@@ -251,7 +251,10 @@ impl<'s> ServiceWithOverrides<'s, '_> {
             pool.endpoints
                 .iter()
                 .filter(|endpoint| self.can_take_over(pool, endpoint))
-                .filter(|it| avoidance(self.records, &pool.name, &it.name).is_some() == is_drained)
+                .filter(|it| {
+                    strongest_avoiding_intent(self.records, &pool.name, &it.name).is_some()
+                        == is_drained
+                })
                 .count()
         };
         let mut pools: Vec<&Pool> =
@@ -286,7 +289,8 @@ impl<'s> ServiceWithOverrides<'s, '_> {
             pool,
             &self.status.guidance.capacities,
             |endpoint| {
-                let is_drained = avoidance(self.records, &pool.name, &endpoint.name).is_some();
+                let is_drained =
+                    strongest_avoiding_intent(self.records, &pool.name, &endpoint.name).is_some();
                 let counts = !is_drained && self.can_take_over(pool, endpoint);
                 if counts { self.status.contribution(&endpoint.name) } else { 0 }
             },

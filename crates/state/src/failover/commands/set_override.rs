@@ -5,7 +5,7 @@ use core::time::Duration;
 
 use holdfast_failover::intent::Intent;
 use holdfast_failover::overrides::{Order, Override, Scope};
-use holdfast_failover::pipeline::avoidance;
+use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_failover::ttl::{calm_ttl, short_ttl};
 use holdfast_types::id::{OverrideId, ResourceName, ServiceId};
 use holdfast_types::spec::Service;
@@ -102,9 +102,9 @@ impl State {
         let service = &stored.service;
         let spec = &self.service(service)?.spec;
         let records = Intent::from_override(&stored, spec);
-        let avoided = spec
-            .endpoints()
-            .filter(|(pool, it)| avoidance(&records, &pool.name, &it.name).is_some());
+        let avoided = spec.endpoints().filter(|(pool, it)| {
+            strongest_avoiding_intent(&records, &pool.name, &it.name).is_some()
+        });
         let avoided = avoided.map(|(_, endpoint)| endpoint.name.clone()).collect();
         // A manual failover avoids more than its order says.
         let shift = if stored.target.is_some() {

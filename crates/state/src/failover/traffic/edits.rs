@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, Precedence};
 use holdfast_failover::overrides::{Order, Override, Scope, TrafficGoal};
-use holdfast_failover::pipeline::avoidance;
+use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{EndpointName, OverrideId, PoolName, RunId};
 use holdfast_types::spec::{Endpoint, Policy, Pool};
@@ -130,7 +130,8 @@ impl<'a> Planner<'a> {
         self.check_no_duration("a return to the preferred pool")?;
         self.check_pool_can_serve(target)?;
         let is_home = self.service.automatic.active.as_ref() == Some(&target.name);
-        let mut holds = self.records.iter().filter(|it| it.applies(IntentEffect::HoldFailback));
+        let mut holds =
+            self.records.iter().filter(|it| it.has_active_effect(IntentEffect::HoldFailback));
         if !is_home && let Some(hold) = holds.find(|it| it.selector.covers_pool(&target.name)) {
             return Err(self.request.override_rejection(hold));
         }
@@ -261,7 +262,9 @@ impl<'a> Planner<'a> {
             )
         });
         let is_drained = |pool: &Pool| {
-            pool.endpoints.iter().all(|it| avoidance(&self.records, &pool.name, &it.name).is_some())
+            pool.endpoints
+                .iter()
+                .all(|it| strongest_avoiding_intent(&self.records, &pool.name, &it.name).is_some())
         };
         match others.iter().copied().filter(is_fit).min_by_key(|pool| is_drained(pool)) {
             Some(pool) if !is_drained(pool) => Ok(pool),
@@ -292,7 +295,7 @@ impl<'a> Planner<'a> {
         let mut failures = Vec::new();
         let mut may_recover = false;
         for Endpoint { name, .. } in &pool.endpoints {
-            let drain = avoidance(&self.records, &pool.name, name);
+            let drain = strongest_avoiding_intent(&self.records, &pool.name, name);
             let drain = drain.filter(|record| record.precedence() > Precedence::Failover);
             let observed = self.service.endpoints.get(name);
             let is_down = observed.is_some_and(|it| it.verdict == Verdict::Down);

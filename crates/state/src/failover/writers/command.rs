@@ -4,7 +4,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 
 use holdfast_failover::overrides::Order;
-use holdfast_failover::pipeline::avoidance;
+use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::writer::{
@@ -129,7 +129,9 @@ impl State {
         }
         if endpoint.name != writer.endpoint.endpoint && self.is_taken_out(service, (pool, endpoint))
         {
-            if let Some(drain) = avoidance(&service.guidance.intents, name, &endpoint.name) {
+            if let Some(drain) =
+                strongest_avoiding_intent(&service.guidance.intents, name, &endpoint.name)
+            {
                 return refused(drain.to_string(), drain.owner.end_command(id));
             }
             return refused(

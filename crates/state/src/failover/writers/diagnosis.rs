@@ -153,14 +153,15 @@ impl Pass<'_, '_> {
     fn diagnose_symptom(&mut self, symptom: Symptom) -> Diagnosis {
         let known = self.writer.diagnosis.map(|known| known.with_symptom(symptom, self.at));
         let known = known.unwrap_or(Diagnosis::new(symptom, self.at));
-        let held_until = self.writer.failover_for(symptom).map(|last| last.holds_until(&known));
+        let held_until =
+            self.writer.last_failover_for_symptom(symptom).map(|last| last.hold_end_time(&known));
         let held_until = held_until.filter(|_| self.writer.state == WriterState::Writable);
         if symptom == Symptom::AwaitsStandby {
-            self.waits_until(known.detaching_since() + DETACH_WITHIN);
+            self.waits_until(known.detach_start_time() + DETACH_WITHIN);
         }
         let evidence = Evidence {
             symptom,
-            lasted: self.at.since(known.detaching_since()),
+            lasted: self.at.since(known.detach_start_time()),
             test_commit: known.test_commit,
             can_detach: self.has_hook() && !self.writer.standbys.is_empty(),
             has_faulty_standby: self.has_faulty_standby(),
@@ -197,7 +198,7 @@ impl Pass<'_, '_> {
     /// Asks the hook for a test commit, if the diagnosis needs one.
     pub(super) fn request_test_commit(&mut self) {
         let may_call = self.service.spec.failover.mode != Mode::Observe;
-        let diagnosis = self.fresh_diagnosis().filter(|it| may_call && it.needs_test());
+        let diagnosis = self.fresh_diagnosis().filter(|it| may_call && it.needs_test_commit());
         match diagnosis.filter(|it| self.is_test_commit_useful(it.symptom)) {
             None => self.cancel_if(|action| action == WriterAction::TestCommit),
             Some(diagnosis) => {

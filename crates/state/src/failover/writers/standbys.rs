@@ -42,7 +42,7 @@ impl Pass<'_, '_> {
         }
         match self.fresh_diagnosis() {
             Some(it) if it.fault == WriterFault::AwaitsStandby => {
-                return self.detach_blocking_standbys(&names, it.detaching_since());
+                return self.detach_blocking_standbys(&names, it.detach_start_time());
             }
             Some(it) if it.symptom == Symptom::AwaitsStandby => self.retry_detach(&names),
             // Detaching would not let it commit, and would disqualify its successor.

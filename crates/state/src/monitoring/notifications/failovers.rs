@@ -43,7 +43,7 @@ impl Monitor<'_> {
             let id = it.service.as_ref()?;
             let Event::SelectionChanged { from, to, cause, .. } = &it.event else { return None };
             let service = self.data.services.get(id)?;
-            let by_plan = service.guidance.is_placed() || released.contains(id);
+            let by_plan = service.guidance.has_plan_or_evacuation() || released.contains(id);
             let planned = !is_after_failure(service, *cause, from, to);
             let is_switchover = by_plan && *cause == Cause::Ordered || service.spec.is_exclusive();
             if *cause == Cause::Declared || planned && !is_switchover {

@@ -76,7 +76,7 @@ fn compare_with_targets(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> 
             return (DrillOutcome::Failed, note);
         }
     }
-    if loss.panics(settings) {
+    if loss.exceeds_panic_threshold(settings) {
         let note = "a real outage would reach panic_percent and keep dead endpoints in DNS; run `holdfast doctor`";
         return (DrillOutcome::Failed, note.into());
     }

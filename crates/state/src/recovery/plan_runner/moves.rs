@@ -110,14 +110,14 @@ impl State {
         let pool = layout.pool.as_ref()?;
         let serving = service.selection.active.as_ref().filter(|it| self.check_up(id, it).is_ok());
         let keeps_elsewhere = |record: &&Intent| {
-            record.applies(IntentEffect::Prefer)
+            record.has_active_effect(IntentEffect::Prefer)
                 && record.precedence() > Precedence::Plan
                 && !record.selector.covers_pool(pool)
                 && serving.is_some_and(|serving| record.selector.covers_pool(serving))
         };
         service
             .guidance
-            .evacuation_of(pool)
+            .pool_evacuation(pool)
             .or_else(|| service.guidance.intents.iter().find(keeps_elsewhere))
     }
 

@@ -160,7 +160,7 @@ fn serving_shares(data: &Snapshot, state: &ServiceState, served: &[Served]) -> L
     if data.logic_version < REACHABLE_SHARES || !may_skip_endpoints {
         return serving;
     }
-    serving.matching_dns(&record_set_builder(data, state, &latencies_of(data, state)), served)
+    serving.align_with_dns(&record_set_builder(data, state, &latencies_of(data, state)), served)
 }
 
 fn record_set_builder<'a>(

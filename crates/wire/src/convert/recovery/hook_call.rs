@@ -167,7 +167,7 @@ pub(crate) fn change(agent: AgentId, id: CallId, change: &CallChange) -> pb::Cha
     pb::ChangeCall { agent: agent.0, id: id.0, claim, change: Some(change) }
 }
 
-fn read_change(claim: u32, change: Option<Change>) -> Result<CallChange, DecodeError> {
+fn decode_call_change(claim: u32, change: Option<Change>) -> Result<CallChange, DecodeError> {
     Ok(match change.ok_or_else(|| DecodeError::missing("change"))? {
         Change::Take(_) => CallChange::Claim { claim },
         Change::Report(result) => {
@@ -180,7 +180,7 @@ fn read_change(claim: u32, change: Option<Change>) -> Result<CallChange, DecodeE
 }
 
 pub(crate) fn from_change(proto: pb::ChangeCall) -> Result<Command, DecodeError> {
-    let change = read_change(proto.claim, proto.change)?;
+    let change = decode_call_change(proto.claim, proto.change)?;
     Ok(Command::ChangeCall { agent: AgentId(proto.agent), id: CallId(proto.id), change })
 }
 
@@ -197,12 +197,12 @@ pub(crate) fn encode_guard_call_change(
     }
 }
 
-pub(crate) fn from_guard_change(proto: pb::ChangeGuardCall) -> Result<Command, DecodeError> {
+pub(crate) fn decode_guard_call_change(proto: pb::ChangeGuardCall) -> Result<Command, DecodeError> {
     let inner = proto.change.ok_or_else(|| DecodeError::missing("change"))?;
     Ok(Command::ChangeGuardCall {
         service: parse("service", &proto.service)?,
         endpoint: parse("endpoint", &proto.endpoint)?,
         id: CallId(inner.id),
-        change: read_change(inner.claim, inner.change)?,
+        change: decode_call_change(inner.claim, inner.change)?,
     })
 }

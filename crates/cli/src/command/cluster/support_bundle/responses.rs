@@ -21,7 +21,7 @@ pub(super) fn removed(message: &str) -> String {
 
 /// Replaces the detail of a probe's result. An HTTP status code is kept.
 pub(super) fn redact_detail(detail: &str) -> String {
-    match holdfast_probe::unexpected_status(detail) {
+    match holdfast_probe::parse_unexpected_status(detail) {
         Some(code) => format!("status {code}, {SECRET}"),
         None => SECRET.to_owned(),
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Row;
 use crate::attribution::Step;
-use crate::kind::database::{Position, Replication, awaits_standby, unhealthy};
+use crate::kind::database::{Position, Replication, awaiting_standby_error, unhealthy};
 
 pub(super) const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('read_only', \
     'innodb_read_only', 'gtid_domain_id', 'gtid_current_pos', 'wsrep_on', 'wsrep_provider', \
@@ -43,7 +43,7 @@ impl Variables {
     }
 
     /// Returns `true` if [`STATUS`] is needed to judge the server.
-    pub(super) fn needs_status(&self) -> bool {
+    pub(super) fn needs_status_query(&self) -> bool {
         self.is_galera() || self.requires_replicas()
     }
 
@@ -98,7 +98,7 @@ impl Variables {
         let connected = self.number("rpl_semi_sync_master_clients");
         let required = self.number("rpl_semi_sync_master_wait_for_slave_count").max(1);
         if connected < required && self.text("rpl_semi_sync_master_wait_no_slave") != "OFF" {
-            return Err(awaits_standby(format!(
+            return Err(awaiting_standby_error(format!(
                 "commits hang: {connected} of {required} semi-synchronous replicas are connected"
             )));
         }
@@ -108,7 +108,7 @@ impl Variables {
     }
 
     /// Returns MariaDB's positions: a primary's in the domain that it writes, and a replica's in all.
-    pub(super) fn positions(&self) -> Vec<Position> {
+    pub(super) fn replication_positions(&self) -> Vec<Position> {
         // The nodes of a Galera cluster need not agree on GTIDs.
         if self.is_galera() {
             return Vec::new();

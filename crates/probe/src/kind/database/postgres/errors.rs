@@ -1,7 +1,9 @@
 //! What an error of PostgreSQL or PgBouncer says about the server.
 
 use crate::attribution::Stop;
-use crate::kind::database::{misconfigured, overloaded, printable, unhealthy, unwritable};
+use crate::kind::database::{
+    misconfigured, overloaded_error, printable, unhealthy, unwritable_error,
+};
 
 /// PgBouncer gives this SQLSTATE to all its errors and to those that it forwards, so only their texts differ.
 const PGBOUNCER_SQLSTATE: &str = "08P01";
@@ -43,15 +45,15 @@ pub(super) fn server_error(body: &[u8]) -> Stop {
         || matches!(&*routine, "write_item" | "write_relcache_init_file");
     match &*code {
         PGBOUNCER_SQLSTATE if mentions(ACCOUNT_TEXTS) => misconfigured(detail),
-        PGBOUNCER_SQLSTATE if mentions(OVERLOAD_TEXTS) => overloaded(detail),
+        PGBOUNCER_SQLSTATE if mentions(OVERLOAD_TEXTS) => overloaded_error(detail),
         // The role's own connection limit, temp_file_limit and timeouts.
         "53300" if routine == "InitializeSessionUserId" => misconfigured(detail),
         "53400" | "57014" | "57P05" => misconfigured(detail),
-        "53000" | "53200" | "53300" => overloaded(detail),
+        "53000" | "53200" | "53300" => overloaded_error(detail),
         // The name of the file is left out, because it changes with each probe.
         _ if is_of_storage => {
             let cause = message.rsplit(": ").next().unwrap_or_default();
-            unwritable(format!("the server cannot write: {cause} (SQLSTATE {code})"))
+            unwritable_error(format!("the server cannot write: {cause} (SQLSTATE {code})"))
         }
         // An unsupported function, an invalid setting, authorization, an unknown database, and access rules.
         _ if matches!(code.get(..2), Some("0A" | "22" | "28" | "3D" | "42")) => {
