@@ -111,11 +111,11 @@ pub fn shortage(
     selection: &Selection,
     percent: impl Fn(&EndpointName) -> u8,
 ) -> Option<u32> {
-    shortage_with_reports(spec, selection, &BTreeMap::new(), percent)
+    shortage_with_reported_capacities(spec, selection, &BTreeMap::new(), percent)
 }
 
 /// Like [`shortage`], with reported capacities.
-pub fn shortage_with_reports(
+pub fn shortage_with_reported_capacities(
     spec: &Service,
     selection: &Selection,
     reported: &ReportedCapacities,

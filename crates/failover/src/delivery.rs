@@ -193,7 +193,7 @@ impl OutdatedAnswer {
     }
 }
 
-fn addresses(endpoints: &[Served]) -> BTreeSet<&Address> {
+fn served_addresses(endpoints: &[Served]) -> BTreeSet<&Address> {
     endpoints.iter().map(|it| &it.address).collect()
 }
 
@@ -308,7 +308,7 @@ impl Delivery {
         if lag.is_empty && self.accepted_epoch != Epoch(0) {
             return OutdatedAnswer { is_empty: true, ..OutdatedAnswer::default() };
         }
-        let accepted = self.earlier_endpoints(spec, epoch);
+        let accepted = self.previously_accepted_endpoints(spec, epoch);
         if lag.found.is_empty() {
             return OutdatedAnswer { endpoints: accepted, ..OutdatedAnswer::default() };
         }
@@ -334,7 +334,7 @@ impl Delivery {
                 weight: 1,
             })
             .collect();
-        if unknown == 0 && addresses(&endpoints) == addresses(served) {
+        if unknown == 0 && served_addresses(&endpoints) == served_addresses(served) {
             return OutdatedAnswer::default();
         }
         OutdatedAnswer { endpoints, unknown, is_empty: false }
@@ -342,11 +342,11 @@ impl Delivery {
 
     /// Returns `true` if these are the endpoints of the last accepted answer, or some of them.
     pub fn has_accepted(&self, endpoints: &[Served]) -> bool {
-        addresses(endpoints).is_subset(&addresses(&self.accepted))
+        served_addresses(endpoints).is_subset(&served_addresses(&self.accepted))
     }
 
     /// Returns the accepted endpoints under their current names, unless they are those of `epoch`.
-    fn earlier_endpoints(&self, spec: &Service, epoch: Epoch) -> Vec<Served> {
+    fn previously_accepted_endpoints(&self, spec: &Service, epoch: Epoch) -> Vec<Served> {
         if self.accepted_epoch == epoch {
             return Vec::new();
         }

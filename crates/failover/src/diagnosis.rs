@@ -207,7 +207,7 @@ impl Symptom {
     }
 
     /// Combines the observers of a check: more than half of them see this symptom or a worse one.
-    pub fn combine_observers(mut seen: Vec<Self>) -> Option<Self> {
+    pub fn majority_symptom(mut seen: Vec<Self>) -> Option<Self> {
         seen.sort_unstable();
         seen.get(seen.len().checked_sub(1)? / 2).copied()
     }
@@ -309,7 +309,7 @@ pub struct LastFailover {
 
 impl LastFailover {
     /// Returns `true` if the symptom has stayed away for long enough.
-    pub fn has_helped(&self, now: Timestamp) -> bool {
+    pub fn has_resolved_symptom(&self, now: Timestamp) -> bool {
         now >= self.seen_at + FAILOVER_SUCCESS_PERIOD
     }
 
@@ -349,14 +349,11 @@ mod tests {
     #[test]
     fn one_observer_neither_causes_nor_prevents_a_failover() {
         assert_eq!(
-            Symptom::combine_observers([Dead, Overloaded, Overloaded].into()),
+            Symptom::majority_symptom([Dead, Overloaded, Overloaded].into()),
             Some(Overloaded)
         );
-        assert_eq!(Symptom::combine_observers([Failing, Overloaded].into()), Some(Overloaded));
-        assert_eq!(
-            Symptom::combine_observers([Failing, AwaitsStandby, Dead].into()),
-            Some(Failing)
-        );
+        assert_eq!(Symptom::majority_symptom([Failing, Overloaded].into()), Some(Overloaded));
+        assert_eq!(Symptom::majority_symptom([Failing, AwaitsStandby, Dead].into()), Some(Failing));
     }
 
     #[test]

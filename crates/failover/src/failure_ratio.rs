@@ -30,7 +30,7 @@ impl FailureRatio {
         self.reported
     }
 
-    pub(crate) fn skip_next(&mut self) {
+    pub(crate) fn ignore_next_result(&mut self) {
         self.skips_next = true;
     }
 
@@ -73,7 +73,7 @@ mod tests {
         for step in script.chars() {
             match step {
                 'x' => ratio.record_failure(),
-                '!' => ratio.skip_next(),
+                '!' => ratio.ignore_next_result(),
                 pass => ratio.record_pass(pass == '.'),
             }
         }

@@ -199,8 +199,8 @@ impl Sampler {
     }
 
     /// Notes that a hint prompts the next probe, which the failure ratio therefore omits.
-    pub fn note_hint(&mut self) {
-        self.failure_ratio.skip_next();
+    pub fn mark_next_probe_as_hinted(&mut self) {
+        self.failure_ratio.ignore_next_result();
     }
 
     /// Returns `true` while a burst is under way.
@@ -332,7 +332,7 @@ impl Sampler {
         let has_recovered = self.state == ObserverState::Up && self.latest[0].get() <= soonest / 2;
         let usual = if has_recovered { soonest } else { usual };
         if failures > 0 {
-            return alone.overlapping_after_failure(soonest, usual, confirm, lacking);
+            return alone.with_overlap_after_failure(soonest, usual, confirm, lacking);
         }
         alone.joined(usual, confirm, lacking).hinting(!self.is_bursting())
     }

@@ -205,7 +205,7 @@ impl ServiceStatus {
     /// Returns what the served endpoints can carry, in percent, if that is not all the traffic.
     pub fn shortage(&self) -> Option<u32> {
         let reported = &self.guidance.capacities;
-        capacity::shortage_with_reports(&self.spec, &self.selection, reported, |name| {
+        capacity::shortage_with_reported_capacities(&self.spec, &self.selection, reported, |name| {
             self.contribution(name)
         })
     }

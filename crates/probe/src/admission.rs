@@ -90,9 +90,9 @@ impl Scope {
 
 /// Counts a target at its host until it is dropped.
 #[derive(Debug)]
-pub(crate) struct HostTarget(Arc<Scope>);
+pub(crate) struct HostTargetCountGuard(Arc<Scope>);
 
-impl HostTarget {
+impl HostTargetCountGuard {
     pub(crate) fn new(host: Arc<Scope>) -> Self {
         host.targets.fetch_add(1, Ordering::Relaxed);
         Self(host)
@@ -103,7 +103,7 @@ impl HostTarget {
     }
 }
 
-impl Drop for HostTarget {
+impl Drop for HostTargetCountGuard {
     fn drop(&mut self) {
         self.0.targets.fetch_sub(1, Ordering::Relaxed);
     }

@@ -63,7 +63,7 @@ struct Baseline {
 
 impl Entry {
     /// Returns the key in the file. It omits the request, which can contain secrets.
-    fn key(&self, target: &Target) -> String {
+    fn storage_key(&self, target: &Target) -> String {
         let (kind, address, port) = &self.subject;
         format!("{target} {} {address} {port}", kind.label())
     }
@@ -114,7 +114,7 @@ impl Baselines {
         let entry = state.of_target.entry(spec.target.clone()).or_insert_with(|| {
             let mut entry = new();
             if let Some(file) = &mut state.file {
-                entry.baseline.seasons = file.take(&entry.key(&spec.target));
+                entry.baseline.seasons = file.take(&entry.storage_key(&spec.target));
             }
             entry
         });
@@ -126,8 +126,8 @@ impl Baselines {
         entry.baseline.record(latency, now);
         if let Some(file) = state.file.as_mut().filter(|file| file.is_write_due(now)) {
             let live = state.of_target.iter().filter(|(_, entry)| entry.expires > now);
-            let all =
-                live.map(|(target, entry)| (entry.key(target), entry.baseline.seasons.clone()));
+            let all = live
+                .map(|(target, entry)| (entry.storage_key(target), entry.baseline.seasons.clone()));
             file.write_in_background(all.collect(), now);
         }
         usual

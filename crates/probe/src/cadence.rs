@@ -83,7 +83,7 @@ impl Cadence {
     }
 
     /// As [`Self::first`], but on a grid, so that new targets with equal seeds are due together.
-    pub(crate) fn first_due_on_grid(&self, now: Instant) -> Instant {
+    pub(crate) fn aligned_first_due_time(&self, now: Instant) -> Instant {
         let period = self.interval.min(FIRST_WITHIN);
         let past = part(nanos(now.saturating_duration_since(self.origin)), period);
         now + part(nanos(part(self.seeds.own, period) + period - past), period)

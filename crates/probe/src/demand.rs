@@ -23,15 +23,15 @@ const MAX_PROBES_PER_ROUND: usize = 4;
 pub struct ProbeDemand {
     config: SchedulerConfig,
     descriptors: Descriptors,
-    hosts: BTreeMap<Address, Load>,
-    targets: Load,
-    sockets: Load,
+    hosts: BTreeMap<Address, ProbeLoad>,
+    targets: ProbeLoad,
+    sockets: ProbeLoad,
     kept_connections: usize,
 }
 
 /// The first probes that compete for one limit.
 #[derive(Debug, Clone, Copy, Default)]
-struct Load {
+struct ProbeLoad {
     slots: usize,
     longest_timeout: Duration,
     first_tenant: Option<Tenant>,
@@ -39,7 +39,7 @@ struct Load {
     uses_queue: [bool; QUEUES],
 }
 
-impl Load {
+impl ProbeLoad {
     fn add(&mut self, tenant: Tenant, check: &Check, slots: usize) {
         self.slots += slots;
         self.uses_queue[queue_for_interval(check.interval)] = true;
@@ -66,8 +66,8 @@ impl ProbeDemand {
             config,
             descriptors: Descriptors::of_process(),
             hosts: BTreeMap::new(),
-            targets: Load::default(),
-            sockets: Load::default(),
+            targets: ProbeLoad::default(),
+            sockets: ProbeLoad::default(),
             kept_connections: 0,
         };
         for service in services {

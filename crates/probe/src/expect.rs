@@ -103,10 +103,10 @@ pub(crate) fn status(trace: &mut Trace, code: u16, expected: &[StatusRange]) -> 
         trace.note(|| format!("status {code} is in {}", shown()));
         return Ok(());
     }
-    Err(failed(Phase::Assert, FailureKind::Status, status_detail(code, &shown())))
+    Err(failed(Phase::Assert, FailureKind::Status, describe_unexpected_status(code, &shown())))
 }
 
-fn status_detail(code: u16, expected: &str) -> String {
+fn describe_unexpected_status(code: u16, expected: &str) -> String {
     format!("status {code}, expected {expected}")
 }
 
@@ -250,7 +250,7 @@ mod tests {
 
     #[test]
     fn the_status_code_is_read_back_from_its_detail() {
-        assert_eq!(parse_unexpected_status(&status_detail(503, "200-299")), Some(503));
+        assert_eq!(parse_unexpected_status(&describe_unexpected_status(503, "200-299")), Some(503));
         assert_eq!(parse_unexpected_status("status 12345, expected 200"), None);
     }
 }

@@ -58,7 +58,7 @@ impl PointerSearch<'_> {
     }
 
     /// Counts an element or member against the limit.
-    fn keep<E: Error>(self, child: Option<Value>) -> Result<Value, E> {
+    fn count_against_limit<E: Error>(self, child: Option<Value>) -> Result<Value, E> {
         self.room.set(self.room.get().checked_sub(1).ok_or_else(|| E::custom("too many values"))?);
         Ok(child.unwrap_or_default())
     }
@@ -90,7 +90,10 @@ impl<'de> Visitor<'de> for PointerSearch<'_> {
         if self.pointer.is_empty() {
             let mut object = Map::new();
             while let Some(key) = members.next_key::<String>()? {
-                object.insert(key, self.keep::<A::Error>(members.next_value_seed(self.child())?)?);
+                object.insert(
+                    key,
+                    self.count_against_limit::<A::Error>(members.next_value_seed(self.child())?)?,
+                );
             }
             return Ok(Some(Value::Object(object)));
         }
@@ -112,7 +115,7 @@ impl<'de> Visitor<'de> for PointerSearch<'_> {
         if self.pointer.is_empty() {
             let mut array = Vec::new();
             while let Some(element) = elements.next_element_seed(self.child())? {
-                array.push(self.keep::<A::Error>(element)?);
+                array.push(self.count_against_limit::<A::Error>(element)?);
             }
             return Ok(Some(Value::Array(array)));
         }

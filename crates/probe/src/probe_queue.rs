@@ -18,7 +18,7 @@ use holdfast_types::{AgentId, AgentName, RegionName, ServiceId, SharedMap, Times
 use tokio::time::Instant;
 
 use crate::cadence::{GridBase, ObserverPhase, Seeds};
-use crate::renewal::{CheckCopies, RenewalScope};
+use crate::renewal::{RenewalScope, SharedChecksByService};
 use crate::shared_check::SharedCheck;
 use crate::slot::{Slot, TargetSpec};
 
@@ -71,7 +71,7 @@ pub(crate) struct ProbeQueue {
     ids: SharedMap<Target, SlotId>,
     queue: BTreeSet<(Instant, SlotId)>,
     services: Services,
-    check_copies: CheckCopies,
+    check_copies: SharedChecksByService,
     objectives: LatencyThresholds,
     /// The thresholds of the services that have objectives about their latency.
     thresholds: BTreeMap<ServiceId, Arc<Vec<Duration>>>,
@@ -93,7 +93,7 @@ impl ProbeQueue {
             ids: SharedMap::new(),
             queue: BTreeSet::new(),
             services: Services::new(),
-            check_copies: CheckCopies::default(),
+            check_copies: SharedChecksByService::default(),
             objectives: LatencyThresholds::new(),
             thresholds: BTreeMap::new(),
             refused: BTreeMap::new(),

@@ -37,7 +37,9 @@ impl<'a> RenewalScope<'a> {
         // An endpoint that was removed and added again differs only in its fingerprints.
         let statuses =
             [old, new].map(|status| status.endpoints.iter().map(|it| (&it.endpoint, it)));
-        names.extend(changed_names(statuses, |old, new| fingerprints(old).eq(fingerprints(new))));
+        names.extend(changed_names(statuses, |old, new| {
+            check_fingerprints(old).eq(check_fingerprints(new))
+        }));
         Self::Only(names)
     }
 
@@ -51,9 +53,9 @@ impl<'a> RenewalScope<'a> {
 
 /// One copy of the checks of each large service.
 #[derive(Debug, Default)]
-pub(crate) struct CheckCopies(BTreeMap<ServiceId, Vec<SharedCheck>>);
+pub(crate) struct SharedChecksByService(BTreeMap<ServiceId, Vec<SharedCheck>>);
 
-impl CheckCopies {
+impl SharedChecksByService {
     /// Returns the checks for the targets of a service's latest declaration.
     pub(crate) fn update(&mut self, service: &Arc<Service>) -> Vec<SharedCheck> {
         if !is_large_service(service) {
@@ -87,7 +89,7 @@ fn affects_all_targets(old: &ServiceStatus, new: &ServiceStatus) -> bool {
         || *quorum != new.spec.quorum
 }
 
-fn fingerprints(endpoint: &EndpointStatus) -> impl Iterator<Item = (&CheckName, u64)> {
+fn check_fingerprints(endpoint: &EndpointStatus) -> impl Iterator<Item = (&CheckName, u64)> {
     endpoint.checks.iter().map(|it| (&it.check, it.fingerprint))
 }
 

@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::{AGENT_BURST, HOST_BURST, HostTarget, Scope};
+use crate::admission::{AGENT_BURST, HOST_BURST, HostTargetCountGuard, Scope};
 use crate::attempt::{Attempt, AttemptContext, Done};
 use crate::batch::Batches;
 use crate::concurrency_limit::ConcurrencyLimit;
@@ -252,7 +252,7 @@ impl Scheduler {
                 prober: self.prober.clone(),
                 clock: self.clock.clone(),
                 sentinels: self.sentinels.clone(),
-                agent: self.agent_scope(),
+                agent: self.agent_admission_scope(),
                 sockets: self.sockets.clone(),
                 expired,
                 meters: metrics::Meters::default(),
@@ -289,7 +289,7 @@ impl Scheduler {
     }
 
     /// Namespaces get their shares of whichever limit is lower.
-    fn agent_scope(&self) -> Scope {
+    fn agent_admission_scope(&self) -> Scope {
         if self.sockets.size() < self.config.max_concurrency {
             Scope::new(ProbeLimit::OpenFiles, self.sockets.size(), AGENT_BURST)
         } else {
@@ -301,7 +301,7 @@ impl Scheduler {
         let Some(slot) = self.board.slot_mut(id) else { return };
         let new = || Arc::new(Scope::new(ProbeLimit::PerHost, self.config.per_host, HOST_BURST));
         let host = self.hosts.entry(slot.spec.endpoint.probed().0.clone()).or_insert_with(new);
-        slot.host = Some(HostTarget::new(host.clone()));
+        slot.host = Some(HostTargetCountGuard::new(host.clone()));
     }
 
     fn reconcile(&mut self, view: &dyn FailoverView) {
@@ -323,7 +323,7 @@ impl Scheduler {
             match change {
                 Change::Added(id) => {
                     self.add_target_to_host(id);
-                    self.board.requeue(id, |slot| slot.share_first_probe(&*self.prober, base));
+                    self.board.requeue(id, |slot| slot.align_first_probe_time(&*self.prober, base));
                 }
                 Change::Retuned(id) => self.publish(id),
                 Change::Removed(target) => self.digest.remove(&target),

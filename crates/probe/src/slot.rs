@@ -12,7 +12,7 @@ use holdfast_types::DnsName;
 use holdfast_types::spec::{CheckKind, Endpoint};
 use tokio::time::Instant;
 
-use crate::admission::{HostTarget, Tenant};
+use crate::admission::{HostTargetCountGuard, Tenant};
 use crate::attempt::{Done, Start};
 use crate::batch;
 use crate::cadence::{Cadence, GridBase, Seeds};
@@ -79,7 +79,7 @@ pub(crate) struct Slot {
     /// True if `identity` is that of the present `spec`.
     is_identified: bool,
     /// Its host, which the scheduler sets before the first probe.
-    pub(crate) host: Option<HostTarget>,
+    pub(crate) host: Option<HostTargetCountGuard>,
     /// Its recent latencies and results, from the first probe.
     pub(crate) latencies: Option<Arc<LatencyHistory>>,
     /// The watch on the connection of its last probe, until the next one starts.
@@ -195,10 +195,10 @@ impl Slot {
     /// Schedules the first probe of a new target with that of all identical ones that still wait.
     ///
     /// They then record the same samples, so they also share the probes that confirm the result.
-    pub(crate) fn share_first_probe(&mut self, prober: &dyn Prober, base: GridBase) {
+    pub(crate) fn align_first_probe_time(&mut self, prober: &dyn Prober, base: GridBase) {
         self.identify(prober);
         if self.identity.is_some() {
-            self.due = self.cadence(base).first_due_on_grid(Instant::now());
+            self.due = self.cadence(base).aligned_first_due_time(Instant::now());
         }
     }
 
@@ -275,7 +275,7 @@ impl Slot {
     /// Begins a burst of probes, unless one is under way.
     pub(crate) fn confirm(&mut self) {
         if !self.running {
-            self.sampler.note_hint();
+            self.sampler.mark_next_probe_as_hinted();
         }
         match self.fault.as_mut().filter(|fault| !fault.is_detected()) {
             Some(fault) => fault.sampler.confirm(),
@@ -289,7 +289,7 @@ impl Slot {
         if !is_recent && !self.running && self.pacer().hurry().is_none() {
             (self.due, self.is_hinted) = (self.due.min(now), true);
             self.hinted_at = Some(Box::new(now));
-            self.sampler.note_hint();
+            self.sampler.mark_next_probe_as_hinted();
         }
     }
 

@@ -152,12 +152,14 @@ impl Target {
         let mut sets = Sets::new();
         let mut note = "";
         for set in answers.sets.all().iter().chain(&answers.flattened) {
-            let Some((kind, _)) = set.records.first().and_then(|(data, _)| typed_value(data))
+            let Some((kind, _)) =
+                set.records.first().and_then(|(data, _)| record_kind_and_value(data))
             else {
                 continue;
             };
             let shares = answers.record_shares(set).into_iter();
-            let shares = shares.filter_map(|(data, share)| Some((typed_value(&data)?.1, share)));
+            let shares =
+                shares.filter_map(|(data, share)| Some((record_kind_and_value(&data)?.1, share)));
             forms.shares.insert(kind, shares.collect());
             forms.is_ttl_raised |= set.ttl < provider.min_ttl();
             if set.records.len() > 1 {
@@ -167,7 +169,7 @@ impl Target {
             }
             let ttl = u32::try_from(set.ttl.max(provider.min_ttl()).as_secs()).unwrap_or(u32::MAX);
             let plain = answers.unweighted_records(set, &service.policy);
-            let values = plain.iter().filter_map(typed_value).map(|(_, value)| value);
+            let values = plain.iter().filter_map(record_kind_and_value).map(|(_, value)| value);
             let form =
                 if sets.contains_key(&Kind::Cname) { &mut forms.flattened } else { &mut sets };
             form.insert(kind, RecordSet::new(ttl, values));
@@ -187,7 +189,7 @@ impl Target {
     ) -> BTreeSet<Kind> {
         let Self::Records { sets, forms, .. } = self else { return BTreeSet::new() };
         let layout = Layout { provider, zone, name, forms };
-        layout.build_record_sets(sets).into_keys().chain(layout.endpoint_kinds()).collect()
+        layout.build_record_sets(sets).into_keys().chain(layout.endpoint_record_kinds()).collect()
     }
 }
 
@@ -204,7 +206,7 @@ impl LayoutInputs {
 }
 
 /// Returns the type and canonical value of a record; `None` for a type that is not written.
-fn typed_value(data: &RecordData) -> Option<(Kind, String)> {
+fn record_kind_and_value(data: &RecordData) -> Option<(Kind, String)> {
     match data {
         RecordData::A(ip) => Some((Kind::A, ip.to_string())),
         RecordData::Aaaa(ip) => Some((Kind::Aaaa, ip.to_string())),

@@ -64,11 +64,11 @@ impl Owner {
 
     /// Returns the names that have a marker of any owner.
     pub(crate) fn marked(zone: &Zone) -> impl Iterator<Item = DnsName> {
-        zone.names().filter_map(Self::name_from_marker)
+        zone.names().filter_map(Self::name_from_ownership_marker)
     }
 
     /// Returns the name that a marker belongs to; `None` if this is not the name of a marker.
-    pub(crate) fn name_from_marker(marker: &DnsName) -> Option<DnsName> {
+    pub(crate) fn name_from_ownership_marker(marker: &DnsName) -> Option<DnsName> {
         if marker.as_str().starts_with("_holdfast.") { marker.parent() } else { None }
     }
 

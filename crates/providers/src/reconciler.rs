@@ -70,11 +70,11 @@ pub async fn reconcile(
                 () = background.finish() => {}
             },
             Step::Lookup(names) => {
-                let result = background.beside(provider.lookup(&names)).await;
+                let result = background.run_concurrently(provider.lookup(&names)).await;
                 beside_other_tasks(|| schedule.record_lookup_result(&names, result));
             }
             Step::Write(mut batch) => {
-                let result = background.beside(provider.write(&mut batch.changes)).await;
+                let result = background.run_concurrently(provider.write(&mut batch.changes)).await;
                 schedule.written(batch, result);
             }
             Step::List(cursor) => {
@@ -114,7 +114,10 @@ impl BackgroundRequest<'_> {
     }
 
     /// Runs another request. A page may show its effect, so a page that arrives first is kept.
-    async fn beside<T>(&mut self, other: BoxFuture<'_, Result<T, Failure>>) -> Result<T, Failure> {
+    async fn run_concurrently<T>(
+        &mut self,
+        other: BoxFuture<'_, Result<T, Failure>>,
+    ) -> Result<T, Failure> {
         let mut other = pin!(within(REQUEST_LIMIT, other));
         tokio::select! {
             result = &mut other => result,

@@ -41,7 +41,7 @@ pub trait Relays: Send + Sync {
     /// Returns the agents to try, in a stable order.
     fn agents(&self) -> Vec<AgentId>;
 
-    /// Has an agent call [`serve_relayed`]. Errors: why it did not respond.
+    /// Has an agent call [`serve_relayed_request`]. Errors: why it did not respond.
     async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, String>;
 }
 
@@ -89,7 +89,7 @@ impl Request {
 }
 
 /// Executes the request of another agent, and returns the response; `None` if it is malformed.
-pub async fn serve_relayed(provider: &dyn Provider, request: &[u8]) -> Option<Vec<u8>> {
+pub async fn serve_relayed_request(provider: &dyn Provider, request: &[u8]) -> Option<Vec<u8>> {
     let request: Request = postcard::from_bytes(request).ok()?;
     let result = request.execute(provider).await;
     beside_other_tasks(|| postcard::to_allocvec(&result).ok())
@@ -142,7 +142,7 @@ impl<'a> Router<'a> {
         let searching = async {
             loop {
                 self.needs_test.notified().await;
-                self.search(&fence).await;
+                self.switch_to_working_route(&fence).await;
                 sleep(SEARCH_PAUSE).await;
             }
         };
@@ -153,7 +153,7 @@ impl<'a> Router<'a> {
     }
 
     /// Changes to the next route that works, unless the current one does.
-    async fn search(&self, fence: &DnsName) {
+    async fn switch_to_working_route(&self, fence: &DnsName) {
         let current = *self.route.borrow();
         let mut routes = vec![None];
         routes.extend(self.relays.agents().into_iter().map(Some));
@@ -161,7 +161,9 @@ impl<'a> Router<'a> {
         let place = routes.iter().position(|route| *route == current).unwrap_or_default();
         routes.rotate_left(place);
         routes.retain(|route| *route != current);
-        if routes.is_empty() || !self.is_refused() && self.is_route_working(current, fence).await {
+        if routes.is_empty()
+            || !self.is_route_failing() && self.is_route_working(current, fence).await
+        {
             return;
         }
         let test = |route| async move { (route, self.is_route_working(route, fence).await) };
@@ -179,7 +181,7 @@ impl<'a> Router<'a> {
     }
 
     /// Returns `true` if scans or writes keep failing on this route, whatever a lookup does.
-    fn is_refused(&self) -> bool {
+    fn is_route_failing(&self) -> bool {
         let counts = [&self.refused_pages, &self.failed_fences];
         counts.iter().any(|count| count.load(Ordering::Relaxed) >= MAX_FAILURES)
     }
@@ -229,12 +231,17 @@ impl<'a> Router<'a> {
             }
             never = watchdog => never,
         };
-        self.count(&self.outages, FailureKind::Unavailable, &result);
+        self.count_consecutive_failures(&self.outages, FailureKind::Unavailable, &result);
         result
     }
 
     /// Counts the failures of one kind since the last success.
-    fn count(&self, failures: &AtomicU32, kind: FailureKind, result: &Result<Response, Failure>) {
+    fn count_consecutive_failures(
+        &self,
+        failures: &AtomicU32,
+        kind: FailureKind,
+        result: &Result<Response, Failure>,
+    ) {
         let Err(failure) = result else { return failures.store(0, Ordering::Relaxed) };
         if failure.kind == kind && failures.fetch_add(1, Ordering::Relaxed) >= MAX_FAILURES - 1 {
             self.needs_test.notify_one();
@@ -250,7 +257,7 @@ impl Provider for Router<'_> {
 
     async fn list(&self, cursor: Cursor) -> Result<Page, Failure> {
         let result = self.send(Request::List(cursor)).await;
-        self.count(&self.refused_pages, FailureKind::Failed, &result);
+        self.count_consecutive_failures(&self.refused_pages, FailureKind::Failed, &result);
         result.map(|Response { records, next, .. }| Page { records, next })
     }
 

@@ -21,7 +21,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-pub use self::terms::{OPERATOR_PREFIX, Terms, operator_name};
+pub use self::terms::{OPERATOR_PREFIX, Terms, host_operator_name};
 use crate::tls::CertificateFacts;
 
 /// The longest validity, in days: a hundred years.

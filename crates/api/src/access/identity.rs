@@ -45,7 +45,7 @@ impl Access {
         let needed = match &actor.token {
             Some(_) => API_TOKENS,
             None if self.judge().view().borrow().rights.is_single_sign_on(actor) => {
-                actor.single_sign_on_version().unwrap_or(SINGLE_SIGN_ON)
+                actor.min_logic_version_for_sso().unwrap_or(SINGLE_SIGN_ON)
             }
             None => return Ok(()),
         };

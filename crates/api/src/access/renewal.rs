@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::CLIENT_RENEWAL;
-use holdfast_wire::ca::{AGENT_DAYS, Authority, CertificateRole, Subject, Terms, operator_name};
+use holdfast_wire::ca::{
+    AGENT_DAYS, Authority, CertificateRole, Subject, Terms, host_operator_name,
+};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, ServerTls};
 use tonic::Code;
@@ -90,7 +92,7 @@ fn renewal_refusal(why: impl ToString) -> Refusal {
 fn is_host_a_member<'a>(subject: &Subject, mut members: impl Iterator<Item = &'a str>) -> bool {
     match subject.role {
         CertificateRole::Agent => members.any(|name| name == subject.name),
-        CertificateRole::User => members.any(|name| operator_name(name) == subject.name),
+        CertificateRole::User => members.any(|name| host_operator_name(name) == subject.name),
         CertificateRole::Workload => true,
     }
 }
@@ -178,7 +180,7 @@ mod tests {
         assert!(is_host_a_member(&operator, ["ns1", "ns2"].into_iter()));
         assert!(!is_host_a_member(&operator, ["ns10", "ns2"].into_iter()));
         let long = "n".repeat(63);
-        let operator = subject(CertificateRole::User, &operator_name(&long));
+        let operator = subject(CertificateRole::User, &host_operator_name(&long));
         assert_eq!(operator.name.len(), 64);
         assert!(is_host_a_member(&operator, [long.as_str()].into_iter()));
     }

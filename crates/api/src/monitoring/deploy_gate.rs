@@ -72,7 +72,7 @@ impl GateQuestion {
     /// Returns what the budgets say of a change that is no security fix.
     fn by_budgets(&self, view: &View, now: Timestamp) -> pb::CheckGateResponse {
         let request = GateRequest { risk: self.risk, by: &self.by.name };
-        let persons = view.rights.person_rule();
+        let persons = view.rights.same_person_rule();
         let mut objectives: Vec<_> = view
             .objectives_of(&self.service)
             .map(|(name, slo, state)| (name, slo.clone(), state))

@@ -33,13 +33,13 @@ const BLOCKS_PER_STEP: usize = 16;
 pub(crate) struct IndexedStore {
     store: Arc<dyn AuditStore>,
     /// Never held while the store is accessed, so the writer does not wait for readers.
-    summaries: Mutex<Summaries>,
+    summaries: Mutex<BlockSummaries>,
     /// Held while a summary is computed.
     builder: Mutex<()>,
 }
 
 #[derive(Debug, Default)]
-struct Summaries {
+struct BlockSummaries {
     blocks: BTreeMap<u64, Arc<Summary>>,
     service_entries: usize,
     /// The block that is being summarized, unless it has changed meanwhile.
@@ -50,7 +50,7 @@ struct Summaries {
     last_appended: u64,
 }
 
-impl Summaries {
+impl BlockSummaries {
     fn append(&mut self, record: &Record) {
         let sequence = record.sequence;
         if sequence == 1 || sequence.is_multiple_of(BLOCK_RECORDS) {
@@ -131,7 +131,7 @@ impl IndexedStore {
 
     /// Discards all summaries after a change, even a failed one, and passes its result on.
     fn discard_summaries(&self, result: Result<(), StoreError>) -> Result<(), StoreError> {
-        *self.summaries.lock() = Summaries::default();
+        *self.summaries.lock() = BlockSummaries::default();
         result
     }
 }

@@ -26,7 +26,7 @@ pub(crate) enum Step {
     Finish,
 }
 
-type Visitor<'a> = &'a mut dyn FnMut(u64, &[u8]) -> Step;
+type RecordVisitor<'a> = &'a mut dyn FnMut(u64, &[u8]) -> Step;
 
 /// The search for one page.
 #[derive(Debug)]
@@ -52,9 +52,9 @@ impl<'a> Search<'a> {
     pub(crate) fn run(
         &mut self,
         range: RangeInclusive<u64>,
-        visit: Visitor<'_>,
+        visit: RecordVisitor<'_>,
     ) -> Result<Option<u64>, StoreError> {
-        let end = self.search_end(&range);
+        let end = self.last_sequence_in_scan_order(&range);
         let is_indexed = self.filter.kind.is_some() || self.filter.service.is_some();
         let step =
             if is_indexed { self.read_blocks(range, visit)? } else { self.read(range, visit)? };
@@ -64,7 +64,7 @@ impl<'a> Search<'a> {
     fn read_blocks(
         &mut self,
         range: RangeInclusive<u64>,
-        visit: Visitor<'_>,
+        visit: RecordVisitor<'_>,
     ) -> Result<Step, StoreError> {
         for part in aligned_subranges(range, BLOCK_RECORDS, self.order) {
             let Some(wanted) = self.candidate_strips(&part) else { return Ok(Step::Pause) };
@@ -75,7 +75,7 @@ impl<'a> Search<'a> {
                     return Ok(step);
                 }
             }
-            self.reached = Some(self.search_end(&part));
+            self.reached = Some(self.last_sequence_in_scan_order(&part));
         }
         Ok(Step::Continue)
     }
@@ -110,7 +110,11 @@ impl<'a> Search<'a> {
         (self.segments.len() <= MAX_SEGMENTS).then_some(())
     }
 
-    fn read(&mut self, range: RangeInclusive<u64>, visit: Visitor<'_>) -> Result<Step, StoreError> {
+    fn read(
+        &mut self,
+        range: RangeInclusive<u64>,
+        visit: RecordVisitor<'_>,
+    ) -> Result<Step, StoreError> {
         let mut step = Step::Continue;
         let log = self.log;
         log.store().scan(range, self.order, &mut |sequence, bytes| {
@@ -125,7 +129,7 @@ impl<'a> Search<'a> {
         Ok(step)
     }
 
-    fn search_end(&self, range: &RangeInclusive<u64>) -> u64 {
+    fn last_sequence_in_scan_order(&self, range: &RangeInclusive<u64>) -> u64 {
         match self.order {
             ScanOrder::Ascending => *range.end(),
             ScanOrder::Descending => *range.start(),

@@ -10,7 +10,7 @@ use holdfast_state::audit::chain::Record;
 use holdfast_state::audit::retention::PrunedClass;
 use holdfast_types::{ServiceId, Timestamp};
 
-use crate::query::{is_of_kind, pruned_class};
+use crate::query::{is_of_kind, stub_as_pruned_total};
 use crate::store::{AuditStore, ScanOrder};
 use crate::{Filter, StoreError};
 
@@ -95,7 +95,7 @@ impl Summary {
         if record.content.event.is_pool_failover() {
             self.pool_failovers |= strip;
         }
-        if let Some(class) = pruned_class(record) {
+        if let Some(class) = stub_as_pruned_total(record) {
             self.stubs |= strip;
             class.add_to(&mut self.pruned);
         }

@@ -101,7 +101,7 @@ impl Pack {
         }
         let mut records = Vec::with_capacity(MAX_RECORDS.into());
         for sequence in self.sequences.clone() {
-            let (record, later) = split_record(rest).unwrap_or_default();
+            let (record, later) = split_first_record(rest).unwrap_or_default();
             records.push((sequence, record));
             rest = later;
         }
@@ -127,7 +127,7 @@ impl Pack {
     }
 }
 
-fn split_record(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
+fn split_first_record(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<4>()?;
     rest.split_at_checked(u32::from_be_bytes(*length) as usize)
 }

@@ -94,9 +94,9 @@ struct Sample {
 
 /// How late this member began its latest rounds of measurement.
 #[derive(Debug, Default)]
-pub(super) struct Stalls(Mutex<VecDeque<Duration>>);
+pub(super) struct SchedulingStalls(Mutex<VecDeque<Duration>>);
 
-impl Stalls {
+impl SchedulingStalls {
     /// Sleeps until the deadline, and records how late the task woke up.
     async fn sleep_until(&self, deadline: Instant) {
         // A round that waited for an unreachable member ends late without any stall.

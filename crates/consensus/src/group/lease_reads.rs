@@ -50,7 +50,7 @@ impl Group {
 
 /// The body of a read-index request. Older agents send an empty one, and ignore it as leaders.
 #[derive(Clone, PartialEq, prost::Message)]
-struct ReadCall {
+struct ReadIndexRequest {
     /// Set if the read renews no lease.
     #[prost(bool, tag = "1")]
     is_plain: bool,
@@ -66,7 +66,7 @@ struct ReadCall {
 }
 
 pub(super) fn encode_read_request(holder: Option<&LeaseHolder>) -> Bytes {
-    let mut call = ReadCall::default();
+    let mut call = ReadIndexRequest::default();
     match holder {
         None => call.is_plain = true,
         Some(LeaseHolder::Agent(agent)) => call.agent = Some(agent.0),
@@ -81,7 +81,7 @@ pub(super) fn encode_read_request(holder: Option<&LeaseHolder>) -> Bytes {
 
 /// Returns whose lease a read renews. A body that does not say may renew anybody's.
 pub(super) fn decode_read_request(body: &[u8]) -> Option<LeaseHolder> {
-    let call: ReadCall = decode("read", body).unwrap_or_default();
+    let call: ReadIndexRequest = decode("read", body).unwrap_or_default();
     if call.is_plain {
         return None;
     }

@@ -109,7 +109,7 @@ struct Inner {
     denials: Denials,
     /// The latest round trips to the other members.
     samples: adaptive_timers::Samples,
-    stalls: adaptive_timers::Stalls,
+    stalls: adaptive_timers::SchedulingStalls,
     /// The views that other members gave while this member did not hear the leader.
     relayed: watch::Sender<Arc<View>>,
     /// The state behind these views.

@@ -370,7 +370,7 @@ impl Parts {
             is_founded_on_wiped_disk: false.into(),
             denials: Denials::default(),
             samples: super::adaptive_timers::Samples::default(),
-            stalls: super::adaptive_timers::Stalls::default(),
+            stalls: super::adaptive_timers::SchedulingStalls::default(),
             relayed,
             copied,
             offer: super::relay_snapshot::Offer::default(),

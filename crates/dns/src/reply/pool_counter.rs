@@ -33,22 +33,24 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Starts the thread, which ends with the last clone of the sampler.
 pub(crate) fn start(source: AnswersSource, clock: Arc<dyn Clock>) -> io::Result<Sampler> {
     let (queue, samples) = sync_channel(QUEUE);
-    thread::Builder::new().name(THREAD.to_owned()).spawn(move || run(&source, &samples))?;
+    thread::Builder::new()
+        .name(THREAD.to_owned())
+        .spawn(move || consume_samples(&source, &samples))?;
     Ok(Sampler::new(SAMPLE_WEIGHT, queue, Counter::noop(), clock))
 }
 
 #[expect(clippy::disallowed_methods, reason = "this thread is no worker of a runtime")]
-fn run(source: &AnswersSource, samples: &Receiver<Sample>) {
+fn consume_samples(source: &AnswersSource, samples: &Receiver<Sample>) {
     loop {
         match samples.try_recv() {
-            Ok(sample) => count(source, &sample.reply),
+            Ok(sample) => count_answer(source, &sample.reply),
             Err(TryRecvError::Empty) => thread::sleep(POLL_INTERVAL),
             Err(TryRecvError::Disconnected) => return,
         }
     }
 }
 
-fn count(source: &AnswersSource, response: &[u8]) {
+fn count_answer(source: &AnswersSource, response: &[u8]) {
     let Some(view) = source.whole() else { return };
     let Ok(response) = Message::from_vec(response) else { return };
     let first = response.answers.iter().find_map(|record| find_pool(view.answers(), record));
@@ -127,11 +129,11 @@ mod tests {
         let recorder = PrometheusBuilder::new().build_recorder();
         metrics::with_local_recorder(&recorder, || {
             for owner in ["shop.test.", "ShOp.test.", "static.test."] {
-                count(&source, &response(owner, RData::A(A::new(192, 0, 2, 1))));
+                count_answer(&source, &response(owner, RData::A(A::new(192, 0, 2, 1))));
             }
             let host = CNAME(Name::from_ascii("lb.test.").expect("a name"));
-            count(&source, &response("shop.test.", RData::CNAME(host)));
-            count(&source, &[]);
+            count_answer(&source, &response("shop.test.", RData::CNAME(host)));
+            count_answer(&source, &[]);
         });
         let page = recorder.handle().render();
         assert!(page.contains(r#"{service="shop",pool="eu"} 512"#), "{page}");

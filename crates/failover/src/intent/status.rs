@@ -77,7 +77,7 @@ impl Intent {
                 let is_as_strong = other.precedence() >= self.precedence();
                 match other.effect {
                     IntentEffect::Avoid | IntentEffect::ForceDown => {
-                        self.is_emptied_by(other, all, spec)
+                        self.is_target_drained_by(other, all, spec)
                     }
                     IntentEffect::Prefer | IntentEffect::Share(_) => {
                         is_as_strong && other.owner != self.owner && other.is_followed(answer)
@@ -89,7 +89,7 @@ impl Intent {
     }
 
     /// Returns `true` if `other` helps to keep each pool that this record asks for below `min_up`.
-    fn is_emptied_by(&self, other: &Self, all: &[Self], spec: &Service) -> bool {
+    fn is_target_drained_by(&self, other: &Self, all: &[Self], spec: &Service) -> bool {
         let mut wanted = spec.pools.iter().filter(|pool| self.selector.covers_pool(&pool.name));
         let is_emptied = |pool: &Pool| {
             let is_left = |endpoint: &&Endpoint| {

@@ -22,9 +22,9 @@ impl<'a> Pipeline<'a> {
         self.update_unserved_endpoints(draft);
         self.fail_over(draft);
         let is_outage = draft.answer.basis == Basis::AllDown;
-        if self.any_awaits_admission(&draft.memory) {
+        if self.any_endpoint_awaits_admission(&draft.memory) {
             for (pool, endpoint) in self.inputs.spec.endpoints() {
-                self.admit(draft, pool, endpoint, is_outage);
+                self.admit_endpoint(draft, pool, endpoint, is_outage);
             }
         }
         self.fail_back(draft, is_outage);
@@ -37,9 +37,10 @@ impl<'a> Pipeline<'a> {
     /// So a home pool that fails while it is drained stops being home, and the return to it is an
     /// ordinary failback.
     fn update_unserved_endpoints(&self, draft: &mut Draft<'a>) {
-        let next = self.without_unserved_failures(&draft.memory, &draft.answer);
+        let next = self.without_down_endpoints_outside_answer(&draft.memory, &draft.answer);
         self.adopt_if_clients_unaffected(draft, next);
-        if draft.answer.basis != Basis::AllDown && self.any_awaits_admission(&draft.memory) {
+        if draft.answer.basis != Basis::AllDown && self.any_endpoint_awaits_admission(&draft.memory)
+        {
             let mut next = draft.memory.clone();
             for (pool, endpoint) in self.inputs.spec.endpoints() {
                 if !next.is_serving(pool) && self.awaits_admission(endpoint, &next) {
@@ -52,7 +53,7 @@ impl<'a> Pipeline<'a> {
         self.adopt_if_clients_unaffected(draft, next);
     }
 
-    pub(super) fn without_unserved_failures(
+    pub(super) fn without_down_endpoints_outside_answer(
         &self,
         memory: &Memory<'a>,
         answer: &Selection,
@@ -73,13 +74,14 @@ impl<'a> Pipeline<'a> {
     ///
     /// If that is held, the failed endpoints still leave as far as the pool and the limits allow.
     fn fail_over(&self, draft: &mut Draft<'a>) {
-        let next = self.without_failures(&draft.memory, |next| self.with_replacements(next));
+        let next =
+            self.without_failed_endpoints(&draft.memory, |next| self.with_down_pool_replaced(next));
         self.propose(draft, next, ChangeMotive::Failure);
         if draft.blocked.is_none() {
             return;
         }
         let staying = |next| Memory { stays_below_min_up: true, ..next };
-        let mut next = self.without_failures(&draft.memory, staying);
+        let mut next = self.without_failed_endpoints(&draft.memory, staying);
         let answer = self.answer(&mut next);
         if answer.basis == Basis::AllDown || draft.answer.changes_pool(&answer) {
             return;
@@ -91,7 +93,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Removes fresh failures. Stale ones leave with them, if something better remains.
-    fn without_failures(
+    fn without_failed_endpoints(
         &self,
         memory: &Memory<'a>,
         replace: impl Fn(Memory<'a>) -> Memory<'a>,
@@ -113,7 +115,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Replaces a pool that is down: by endpoints that have recovered, or else by a standby.
-    fn with_replacements(&self, mut memory: Memory<'a>) -> Memory<'a> {
+    fn with_down_pool_replaced(&self, mut memory: Memory<'a>) -> Memory<'a> {
         memory.stays_below_min_up = false;
         let is_down = match memory.serving {
             Some(serving) => self.is_down(serving, &memory),
@@ -139,11 +141,11 @@ impl<'a> Pipeline<'a> {
                 .or_else(|| self.standbys().find(was_up))
                 .or(memory.home);
         }
-        self.fail_family_over(&mut memory);
+        self.fail_over_missing_family(&mut memory);
         memory
     }
 
-    fn any_awaits_admission(&self, memory: &Memory<'a>) -> bool {
+    fn any_endpoint_awaits_admission(&self, memory: &Memory<'a>) -> bool {
         memory.admission.iter().any(|(name, admission)| {
             *admission != Admission::In && self.health(name).known() == Verdict::Up
         })
@@ -154,7 +156,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Admits an endpoint that is new or has recovered.
-    fn admit(
+    fn admit_endpoint(
         &self,
         draft: &mut Draft<'a>,
         pool: &'a Pool,
@@ -188,8 +190,9 @@ impl<'a> Pipeline<'a> {
         if self.pin.is_some() || self.inputs.spec.follows_primary() && !is_outage {
             return;
         }
-        let is_better =
-            |it: &&Pool| self.is_improvement(it, serving) && self.is_pool_up(it, &draft.memory);
+        let is_better = |it: &&Pool| {
+            self.is_better_failback_target(it, serving) && self.is_pool_up(it, &draft.memory)
+        };
         let Some(pool) = self.standbys().find(is_better) else { return };
         let mut next = draft.memory.clone();
         next.serving = Some(pool);

@@ -81,7 +81,7 @@ impl<'a> Pipeline<'a> {
             |pool: &Pool| self.classify_pool(pool, memory) == Some(PoolHealthClass::BelowMinUp);
         if memory.stays_below_min_up
             && memory.serving.is_some_and(is_short)
-            && self.is_diverted(home, memory)
+            && self.is_traffic_diverted(home, memory)
         {
             return memory.serving;
         }
@@ -103,11 +103,11 @@ impl<'a> Pipeline<'a> {
             || self.is_preferred(pool, Precedence::Failover)
             || self.is_preferred(pool, Precedence::Destination)
             || matches!(class, PoolHealthClass::Avoided(_))
-            || in_use.any(|pool| self.is_diverted(pool, memory))
+            || in_use.any(|pool| self.is_traffic_diverted(pool, memory))
     }
 
     /// Returns `true` if overrides or new addresses leave a pool too few usable endpoints.
-    fn is_diverted(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+    fn is_traffic_diverted(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
         let has_excluded = pool.endpoints.iter().any(|endpoint| self.is_excluded(&endpoint.name));
         (has_excluded || Self::awaits_verdicts(pool, memory))
             && !has_min_up(pool, |endpoint| self.is_usable(endpoint, memory))
@@ -223,7 +223,7 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if a failback from the serving pool to this one would be an improvement.
     ///
     /// A standby without headroom is none, if the serving pool has it.
-    pub(super) fn is_improvement(&self, pool: &Pool, serving: &Pool) -> bool {
+    pub(super) fn is_better_failback_target(&self, pool: &Pool, serving: &Pool) -> bool {
         let rank = |pool| (self.override_rank(pool), self.usual_rank(pool));
         let is_standby = || self.pools.iter().any(|it| self.usual_rank(it) < self.usual_rank(pool));
         let loses_headroom = || self.lacks_headroom(pool) && !self.lacks_headroom(serving);

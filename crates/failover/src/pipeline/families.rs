@@ -33,7 +33,7 @@ pub(super) fn is_dual_stack(spec: &Service) -> bool {
 
 impl<'a> Pipeline<'a> {
     /// Adds a separate answer for the family that the main answer lacks, if it lacks one.
-    pub(super) fn with_missing_family(
+    pub(super) fn add_answer_for_missing_family(
         &self,
         mut main: Selection,
         memory: &mut Memory<'a>,
@@ -69,7 +69,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Gives the missing family a standby, as part of a proposed failover.
-    pub(super) fn fail_family_over(&self, memory: &mut Memory<'a>) {
+    pub(super) fn fail_over_missing_family(&self, memory: &mut Memory<'a>) {
         if !self.is_dual_stack {
             return;
         }
@@ -88,7 +88,7 @@ impl<'a> Pipeline<'a> {
         if let Some(answer) = &draft.answer.family
             && let Some(present) = draft.memory.family_pool
             && let Some(pool) = self.best_for(answer.family, &draft.memory)
-            && self.is_improvement(pool, present)
+            && self.is_better_failback_target(pool, present)
             && let up_since @ Some(_) = self.family_up_since(pool, answer.family, &draft.memory)
         {
             let next = Memory { family_pool: Some(pool), ..draft.memory.clone() };
@@ -130,7 +130,8 @@ impl<'a> Pipeline<'a> {
         may_move: bool,
     ) -> Option<&'a Pool> {
         memory.home?;
-        let answered = self.previously_served(family).filter_map(|it| self.pool(Some(&it.pool)));
+        let answered =
+            self.previously_served_endpoints(family).filter_map(|it| self.pool(Some(&it.pool)));
         let mut present = memory.family_pool.into_iter().chain(answered);
         present.find(|pool| self.can_serve_family(pool, family, memory)).or_else(|| {
             // A held move to another region must not hold the move of the other family.
@@ -144,7 +145,7 @@ impl<'a> Pipeline<'a> {
     /// edit. Giving it another pool is then a failover.
     fn has_family_failed(&self, family: AddressFamily, memory: &Memory<'a>) -> bool {
         let previous = self.inputs.previous.answer;
-        let mut served = self.previously_served(family).peekable();
+        let mut served = self.previously_served_endpoints(family).peekable();
         if served.peek().is_some() {
             return served.all(|it| {
                 memory.admission.get(&it.endpoint) == Some(&Admission::Out)
@@ -206,7 +207,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns `true` if IPv6 had no address only because its failover was held.
-    pub(super) fn was_ipv6_held(&self) -> bool {
+    pub(super) fn was_ipv6_failover_blocked(&self) -> bool {
         let previous = self.inputs.previous;
         let was_usable = |(_, endpoint): Member<'_>| {
             previous.memory.admission.get(&endpoint.name) == Some(&Admission::In)
@@ -222,7 +223,7 @@ impl<'a> Pipeline<'a> {
         let included =
             || self.all_endpoints_in_family(Ipv6).filter(|(_, it)| !self.is_excluded(&it.name));
         let unchecked: Vec<Served> = included()
-            .filter(|(_, it)| self.is_in_reserve(it, memory) && self.was_served(it))
+            .filter(|(_, it)| self.is_only_avoided_or_unchecked(it, memory) && self.was_served(it))
             .map(serve)
             .collect();
         let has_failed = unchecked.is_empty() && included().any(|(_, it)| memory.is_removed(it));
@@ -236,8 +237,8 @@ impl<'a> Pipeline<'a> {
         // An override may move clients where a failure may not.
         let is_drained =
             |it: &Served| self.is_excluded(&it.endpoint) && !self.has_failed(&it.endpoint);
-        let may_move =
-            !self.inputs.limits.confines_fail_open || self.previously_served(Ipv4).any(is_drained);
+        let may_move = !self.inputs.limits.confines_fail_open
+            || self.previously_served_endpoints(Ipv4).any(is_drained);
         let reachable = self
             .all_endpoints_in_family(Ipv4)
             .filter(|(pool, endpoint)| may_move || is_serving(pool) || self.was_served(endpoint));
@@ -276,7 +277,7 @@ impl<'a> Pipeline<'a> {
         let reserve = reachable
             .iter()
             .copied()
-            .filter(|(_, it)| self.is_in_reserve(it, memory) || is_spare(it));
+            .filter(|(_, it)| self.is_only_avoided_or_unchecked(it, memory) || is_spare(it));
         let order = |(pool, endpoint): &Member<'_>| {
             let is_move = !self.was_served(endpoint);
             let is_unchecked = is_move && !memory.is_admitted(endpoint);
@@ -293,7 +294,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns `true` if an endpoint is unusable only because it is avoided or unchecked.
-    fn is_in_reserve(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
+    fn is_only_avoided_or_unchecked(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
         !memory.is_removed(endpoint)
             && !self.is_usable(endpoint, memory)
             && self.health(&endpoint.name).forced != Some(Verdict::Down)
@@ -308,7 +309,10 @@ impl<'a> Pipeline<'a> {
         answer.served.iter().any(|served| self.has_family(&served.address, family))
     }
 
-    fn previously_served(&self, family: AddressFamily) -> impl Iterator<Item = &'a Served> {
+    fn previously_served_endpoints(
+        &self,
+        family: AddressFamily,
+    ) -> impl Iterator<Item = &'a Served> {
         self.inputs.previous.answer.served_to(family, self.inputs.families.hosts)
     }
 

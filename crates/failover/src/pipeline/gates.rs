@@ -47,7 +47,7 @@ const GATES: [(Gate, &[Kind]); 12] = [
 ];
 
 /// Returns why it is closed, and when it opens if it does so by itself.
-type Gate = fn(&Pipeline<'_>, &Change<'_>) -> GateBlock;
+type Gate = fn(&Pipeline<'_>, &ProposedAnswerChange<'_>) -> GateBlock;
 type GateBlock = Option<(BlockReason, Option<Timestamp>)>;
 
 /// Why a change is proposed.
@@ -68,7 +68,7 @@ pub(super) enum ChangeMotive<'a> {
 }
 
 /// A proposed change of the answer.
-struct Change<'a> {
+struct ProposedAnswerChange<'a> {
     from: &'a Selection,
     to: &'a Selection,
     /// The memory before the change.
@@ -94,7 +94,8 @@ impl<'a> Pipeline<'a> {
         let is_exempt = self.inputs.limits.exempts_outages
             && cause == Some(Cause::Failed)
             && from.changes_pool(&to);
-        let change = Change { from, to: &to, memory: &draft.memory, motive, kind, is_exempt };
+        let change =
+            ProposedAnswerChange { from, to: &to, memory: &draft.memory, motive, kind, is_exempt };
         let mut gates = GATES.iter().filter(|(_, kinds)| kinds.contains(&kind));
         if let Some((reason, until)) = gates.find_map(|(gate, _)| gate(self, &change)) {
             draft.recheck = draft.recheck.into_iter().chain(until).min();
@@ -171,7 +172,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the number of failed endpoints whose removal counts against the cluster's limit.
-    pub(super) fn counted_removals(&self, from: &Selection, to: &Selection) -> usize {
+    pub(super) fn count_budgeted_removals(&self, from: &Selection, to: &Selection) -> usize {
         if !self.has_failures
             || from.pool_move(to).is_some()
             || [from.basis, to.basis].contains(&Basis::AllDown)
@@ -180,7 +181,7 @@ impl<'a> Pipeline<'a> {
         }
         from.left_by(to)
             .filter(|it| self.has_failed(&it.endpoint) && !self.is_excluded(&it.endpoint))
-            .filter(|it| !self.is_exempt_removal(it))
+            .filter(|it| !self.is_exempt_from_removal_limit(it))
             .count()
     }
 
@@ -190,18 +191,18 @@ impl<'a> Pipeline<'a> {
         answer: &'s Selection,
     ) -> BTreeSet<&'s EndpointName> {
         let Some(room) = self.inputs.limits.removals else { return BTreeSet::new() };
-        let used = self.counted_removals(self.inputs.previous.answer, answer);
+        let used = self.count_budgeted_removals(self.inputs.previous.answer, answer);
         let (exempt, counted): (Vec<_>, Vec<_>) = answer
             .served
             .iter()
             .filter(|it| self.has_failed(&it.endpoint) && !self.health(&it.endpoint).stale)
-            .partition(|it| self.is_exempt_removal(it));
+            .partition(|it| self.is_exempt_from_removal_limit(it));
         let affordable = counted.into_iter().take(room.endpoints.saturating_sub(used));
         affordable.chain(exempt).map(|served| &served.endpoint).collect()
     }
 
     /// Returns `true` if an endpoint leaves without limit, because its whole pool is down.
-    fn is_exempt_removal(&self, served: &Served) -> bool {
+    fn is_exempt_from_removal_limit(&self, served: &Served) -> bool {
         let is_dead = |pool: &Pool| self.dead_pools().contains(&pool.name);
         self.inputs.limits.exempts_outages && self.pool(Some(&served.pool)).is_some_and(is_dead)
     }
@@ -215,22 +216,25 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-fn observe_mode_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn observe_mode_gate(pipeline: &Pipeline<'_>, _: &ProposedAnswerChange<'_>) -> GateBlock {
     let is_observed = pipeline.inputs.spec.failover.mode == Mode::Observe;
     is_observed.then_some((BlockReason::ObserveMode, None))
 }
 
-fn pause_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn pause_gate(pipeline: &Pipeline<'_>, _: &ProposedAnswerChange<'_>) -> GateBlock {
     let until = pipeline.records(IntentEffect::HoldAll).map(|record| record.expiry).max()?;
     Some((BlockReason::Paused, until))
 }
 
-fn manual_failback_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn manual_failback_gate(pipeline: &Pipeline<'_>, _: &ProposedAnswerChange<'_>) -> GateBlock {
     let is_manual = pipeline.inputs.spec.failover.failback == spec::Failback::Manual;
     is_manual.then_some((BlockReason::ManualFailback, None))
 }
 
-fn maintenance_window_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn maintenance_window_gate(
+    pipeline: &Pipeline<'_>,
+    change: &ProposedAnswerChange<'_>,
+) -> GateBlock {
     let (ChangeMotive::Recovery { pool, .. } | ChangeMotive::Failback { pool, .. }) = change.motive
     else {
         return None;
@@ -241,7 +245,7 @@ fn maintenance_window_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> Gate
 }
 
 /// The destination must have been up for `hold_down`.
-fn hold_down_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn hold_down_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let up_since = match change.motive {
         ChangeMotive::Recovery { endpoint, .. } => pipeline.health(&endpoint.name).up_since,
         ChangeMotive::Failback { up_since, .. } => up_since,
@@ -252,12 +256,12 @@ fn hold_down_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
 }
 
 /// The last automatic move must be `cooldown` ago.
-fn cooldown_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn cooldown_gate(pipeline: &Pipeline<'_>, _: &ProposedAnswerChange<'_>) -> GateBlock {
     let last_move = *pipeline.inputs.previous.moves.last()?;
     pipeline.block_until(BlockReason::Cooldown, last_move + pipeline.inputs.spec.failover.cooldown)
 }
 
-fn warm_up_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
+fn warm_up_gate(pipeline: &Pipeline<'_>, _: &ProposedAnswerChange<'_>) -> GateBlock {
     pipeline.block_until(BlockReason::WarmUp, pipeline.inputs.limits.warm_up_until)
 }
 
@@ -265,7 +269,7 @@ fn warm_up_gate(pipeline: &Pipeline<'_>, _: &Change<'_>) -> GateBlock {
 ///
 /// Its peers are the endpoints of its pool with its address families. Where all pools serve, an
 /// endpoint that is alone in its pool is counted with the other pools, or it would never wait.
-fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let ChangeMotive::Recovery { pool, endpoint } = change.motive else { return None };
     let until = pipeline.flap_damping_end(endpoint)?;
     let spec = pipeline.inputs.spec;
@@ -291,7 +295,7 @@ fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock 
 }
 
 /// The service may move `max_moves` times per window. A failback leaves room for the next failover.
-fn service_budget_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn service_budget_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let rules = &pipeline.inputs.spec.failover;
     let reserved = usize::from(change.kind == Failback);
     let allowed = usize::from(rules.max_moves).saturating_sub(reserved).max(1);
@@ -299,15 +303,15 @@ fn service_budget_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBloc
     pipeline.block_until(BlockReason::ServiceBudget, oldest_counted + rules.window)
 }
 
-fn cluster_budget_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn cluster_budget_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let until = pipeline.inputs.limits.budget_full_until?;
     (!change.is_exempt).then_some((BlockReason::GroupBudget, Some(until)))
 }
 
 /// Any change of pool can need an operator: for the mode, a plan, a safety rule, another region or
 /// a lack of headroom.
-fn approval_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
-    let Change { from, to, .. } = change;
+fn approval_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
+    let ProposedAnswerChange { from, to, .. } = change;
     let limits = &pipeline.inputs.limits;
     let [source, destination] = from.pool_move(to)?;
     if limits.approved.is_some() && limits.approved == from.approval(to) {
@@ -328,10 +332,11 @@ fn approval_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
 }
 
 /// The removal budget and the panic threshold keep failed endpoints beside ones that work.
-fn removal_limit_gate(pipeline: &Pipeline<'_>, change: &Change<'_>) -> GateBlock {
+fn removal_limit_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let room = pipeline.inputs.limits.removals?;
-    let is_held = pipeline.counted_removals(change.from, change.to) > 0
+    let is_held = pipeline.count_budgeted_removals(change.from, change.to) > 0
         && change.from.served.iter().any(|served| !pipeline.has_failed(&served.endpoint))
-        && pipeline.counted_removals(pipeline.inputs.previous.answer, change.to) > room.endpoints;
+        && pipeline.count_budgeted_removals(pipeline.inputs.previous.answer, change.to)
+            > room.endpoints;
     is_held.then_some((room.brake, room.until))
 }

@@ -163,7 +163,7 @@ struct Draft<'a> {
 
 impl<'a> Pipeline<'a> {
     fn new(inputs: Inputs<'a>) -> Self {
-        let share = shape::share_in_force(inputs.spec, inputs.overrides);
+        let share = shape::active_traffic_share(inputs.spec, inputs.overrides);
         let mut pipeline = Self {
             inputs,
             pools: Vec::new(),
@@ -186,7 +186,7 @@ impl<'a> Pipeline<'a> {
     fn answer(&self, memory: &mut Memory<'a>) -> Selection {
         memory.serving = self.choose_pool(memory);
         let answer = self.main_answer(memory);
-        let answer = self.with_missing_family(answer, memory);
+        let answer = self.add_answer_for_missing_family(answer, memory);
         self.with_load(answer, memory)
     }
 

@@ -32,7 +32,7 @@ impl<'a> Pipeline<'a> {
             ChangeMotive::Load => None,
             ChangeMotive::Failure if served_a_failure => Some(Cause::Failed),
             ChangeMotive::Failure if draft.is_overridden => None,
-            ChangeMotive::Failure if self.was_ipv6_held() => Some(Cause::Failed),
+            ChangeMotive::Failure if self.was_ipv6_failover_blocked() => Some(Cause::Failed),
             _ if leaves_only_failures => Some(Cause::Failed),
             _ => Some(Cause::Recovered),
         }
@@ -49,7 +49,8 @@ impl<'a> Pipeline<'a> {
         let limit = self.inputs.limits.removals;
         Decision {
             steps: self.explanation_steps(&draft),
-            removed: limit.map_or(0, |_| self.counted_removals(previous.answer, &draft.answer)),
+            removed: limit
+                .map_or(0, |_| self.count_budgeted_removals(previous.answer, &draft.answer)),
             automatic: draft.memory.into_stored(),
             selection: draft.answer,
             cause: draft.cause,

@@ -19,7 +19,8 @@ impl<'a> Pipeline<'a> {
     /// Returns the answer that overrides and edits give, before any new verdict changes it.
     pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
         let previous = self.inputs.previous.answer;
-        let mut memory = self.without_unserved_failures(&self.carry_over_memory(), previous);
+        let mut memory =
+            self.without_down_endpoints_outside_answer(&self.carry_over_memory(), previous);
         memory.stays_below_min_up =
             self.was_below_min_up() && !self.is_redirected_by_overrides(&memory);
         if self.inputs.spec.policy == Policy::Failover {

@@ -20,7 +20,7 @@ pub(super) fn members(pool: &Pool) -> impl Iterator<Item = Member<'_>> + Clone {
 }
 
 /// Returns the strongest share, unless a pin or a stronger preference suspends it.
-pub(super) fn share_in_force<'a>(
+pub(super) fn active_traffic_share<'a>(
     spec: &'a Service,
     overrides: &[Intent],
 ) -> Option<(&'a Pool, u8)> {

@@ -95,7 +95,7 @@ impl Selector<'_> {
 
     /// Removes endpoints outside the answer whose last verdict was down, and leaves a dead pool
     /// that is not served.
-    pub(super) fn remove_unserved_failures(&self, draft: &mut DraftDecision) {
+    pub(super) fn remove_down_endpoints_outside_answer(&self, draft: &mut DraftDecision) {
         let served = draft.selection.served.iter().map(|entry| &entry.endpoint);
         let served: BTreeSet<&EndpointName> = served.collect();
         let next = self.state_without_endpoints(draft, |name, health| {

@@ -147,7 +147,7 @@ pub struct Inputs<'a> {
 // The fields keep their released names; these methods name the rules that they enable.
 impl Inputs<'_> {
     /// Whether a drained endpoint that is up serves before a dead one of another pool.
-    fn serves_drained_before_down(&self) -> bool {
+    fn prefers_drained_to_down_endpoints(&self) -> bool {
         self.version_8
     }
 
@@ -260,7 +260,7 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
         let before = draft.automatic.clone();
         draft.blocked = None;
         draft.recheck = None;
-        selector.remove_unserved_failures(&mut draft);
+        selector.remove_down_endpoints_outside_answer(&mut draft);
         selector.readmit_healthy_standbys(&mut draft);
         selector.apply_failures(&mut draft);
         selector.apply_recoveries(&mut draft);
@@ -328,7 +328,7 @@ impl Selector<'_> {
         // Leaving a dead pool is reported as a failover, even if a recovery made it possible.
         let cause = cause.into().map(|cause| match (scope, cause) {
             (MoveScope::FromDeadPool, Cause::Recovered)
-                if self.leaves_only_dead_endpoints(&draft.selection, &wanted) =>
+                if self.removes_only_dead_endpoints(&draft.selection, &wanted) =>
             {
                 Cause::Failed
             }
@@ -353,7 +353,7 @@ impl Selector<'_> {
     }
 
     /// Returns `true` if a change takes clients only off endpoints that are down.
-    fn leaves_only_dead_endpoints(&self, from: &Selection, to: &Selection) -> bool {
+    fn removes_only_dead_endpoints(&self, from: &Selection, to: &Selection) -> bool {
         let splits_families = from.family.is_some() || to.family.is_some();
         // An address family can move without any endpoint leaving, which is no failure.
         let leaves_any = !splits_families || from.left_by(to).next().is_some();
@@ -365,7 +365,7 @@ impl Selector<'_> {
     /// Under logic version 1 every change counts as a move.
     fn move_scope(&self, from: &Selection, to: &Selection) -> MoveScope {
         let is_drained = |entry: &Served| {
-            self.inputs.serves_drained_before_down()
+            self.inputs.prefers_drained_to_down_endpoints()
                 && self.health_ignoring_traffic_share(&entry.endpoint).drained
         };
         let cannot_serve = |entry: &Served| self.has_failed(entry) || is_drained(entry);

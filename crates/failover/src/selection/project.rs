@@ -46,7 +46,8 @@ impl<'a> Selector<'a> {
                 return Selection { active, served, refused: false, basis, family: None };
             }
         }
-        if failover && let Some(spare) = self.drained_answer(automatic, |_, _| true) {
+        if failover && let Some(spare) = self.answer_from_drained_endpoints(automatic, |_, _| true)
+        {
             return spare;
         }
         self.all_down(active)
@@ -54,18 +55,18 @@ impl<'a> Selector<'a> {
 
     /// Returns endpoints that only a manual failover drains, because others may be under maintenance.
     fn last_resort_answer(&self, automatic: &Automatic) -> Option<Selection> {
-        self.drained_answer(automatic, |pool, endpoint| {
+        self.answer_from_drained_endpoints(automatic, |pool, endpoint| {
             self.inputs.guide.spares.contains(&endpoint.name) && !self.is_in_forbidden_region(pool)
         })
     }
 
     /// Returns the wanted drained endpoints that are up in the first pool that has some.
-    fn drained_answer(
+    fn answer_from_drained_endpoints(
         &self,
         automatic: &Automatic,
         is_wanted: impl Fn(&Pool, &Endpoint) -> bool,
     ) -> Option<Selection> {
-        if !self.inputs.serves_drained_before_down() || self.pin.is_some() {
+        if !self.inputs.prefers_drained_to_down_endpoints() || self.pin.is_some() {
             return None;
         }
         let is_alive = |endpoint: &&Endpoint| {

@@ -95,7 +95,7 @@ impl Selector<'_> {
         } else if is_rescue {
             self.try_change(draft, next, Cause::Recovered, |scope| self.departure_gate(scope, 0));
         } else {
-            let is_mostly_removed = self.is_mostly_removed(pool, draft);
+            let is_mostly_removed = self.are_most_endpoints_removed(pool, draft);
             let is_failback = draft.selection.family_pool().is_some();
             self.try_change(draft, next, Cause::Recovered, |scope| match scope {
                 MoveScope::WithinPool => self.readmission_gate(&endpoint.name),
@@ -114,7 +114,7 @@ impl Selector<'_> {
     /// Returns `true` if most endpoints that serve together with this one are out.
     ///
     /// These are its pool's endpoints, or those of all pools if all serve.
-    fn is_mostly_removed(&self, pool: &Pool, draft: &DraftDecision) -> bool {
+    fn are_most_endpoints_removed(&self, pool: &Pool, draft: &DraftDecision) -> bool {
         let serves_alone = self.inputs.spec.policy == Policy::Failover;
         let mut remaining = 0;
         let mut out = 0;

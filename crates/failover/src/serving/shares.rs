@@ -82,7 +82,7 @@ impl Serving {
     }
 
     /// Returns the records of the pools that get at least half as much traffic as the largest.
-    fn high_traffic_records(&self) -> BTreeSet<RecordData> {
+    fn records_of_busiest_pools(&self) -> BTreeSet<RecordData> {
         let largest = self.pools.iter().map(ServingPool::weight).max().unwrap_or_default();
         let pools = self.pools.iter().filter(|pool| pool.weight() * 2 >= largest);
         let served = pools.flat_map(|pool| &pool.endpoints).filter(|endpoint| endpoint.weight > 0);
@@ -117,7 +117,7 @@ impl NameAnswers {
     pub fn unweighted_records(&self, set: &RecordSet, policy: &Policy) -> Vec<RecordData> {
         let mut shares = self.record_shares(set);
         if let Some(serving) = self.serving.as_ref().filter(|_| *policy == Policy::Failover) {
-            let major = serving.get().high_traffic_records();
+            let major = serving.get().records_of_busiest_pools();
             // An address family that only a minor pool has keeps its records.
             if set.pick != Pick::All && shares.iter().any(|(data, _)| major.contains(data)) {
                 shares.retain(|(data, _)| major.contains(data));

@@ -63,7 +63,7 @@ fn allows_ignore_case_prefix(token: &Token<'_>, flags: Flags) -> bool {
 }
 
 fn write_class(out: &mut String, class: &Class<'_>, folds: bool) -> Option<()> {
-    let cased = |ranges: &[Range]| if folds { with_other_case(ranges) } else { ranges.to_vec() };
+    let cased = |ranges: &[Range]| if folds { add_case_variants(ranges) } else { ranges.to_vec() };
     match class.items[..] {
         [Item::Ascii { letter: Some(letter), .. }] if !class.is_negated => {
             out.extend(['\\', letter]);
@@ -130,7 +130,7 @@ fn complement(ranges: &[Range]) -> Vec<Range> {
     all
 }
 
-fn with_other_case(ranges: &[Range]) -> Vec<Range> {
+fn add_case_variants(ranges: &[Range]) -> Vec<Range> {
     let members = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(MAX_FOLDED));
     let others: Vec<char> =
         members.filter_map(other_case).filter(|one| !ranges_contain(ranges, *one)).collect();

@@ -153,7 +153,7 @@ impl Trails {
     }
 
     /// Returns the levels of a journey from a time on.
-    pub fn journey_level_steps(
+    pub fn journey_level_changes(
         &self,
         slo: &Slo,
         journey: &Journey,

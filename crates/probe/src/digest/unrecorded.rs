@@ -49,10 +49,10 @@ fn find_check<'a>(status: &'a ServiceStatus, target: &Target) -> Option<&'a Chec
 /// Returns `true` if the group would accept the local opinion, and does not have it.
 fn lacks_local_opinion(check: &CheckStatus, observer: AgentId, local: &TargetState) -> bool {
     check.fingerprint == local.fingerprint
-        && check.opinions.observer_opinion(observer).is_none_or(|it| !is_current(it, local))
+        && check.opinions.observer_opinion(observer).is_none_or(|it| !is_opinion_current(it, local))
 }
 
-fn is_current(recorded: &OpinionState, local: &TargetState) -> bool {
+fn is_opinion_current(recorded: &OpinionState, local: &TargetState) -> bool {
     // No `..` in this pattern: a new field has to be compared here.
     let SampledOpinion { state, failure, latency, since, abstention: _, role, failure_percent } =
         &local.opinion;

@@ -57,7 +57,9 @@ pub(crate) async fn probe(
         DatabaseEngine::Redis => redis::probe(course, tcp, check).await,
     }?;
     let replication = match check.max_lag {
-        Some(max_lag) => compare(&course.net.progress, course.spec, report, asked, max_lag).await,
+        Some(max_lag) => {
+            track_replication_lag(&course.net.progress, course.spec, report, asked, max_lag).await
+        }
         None => report.replication,
     };
     let role = match replication {
@@ -80,7 +82,7 @@ pub(crate) async fn probe(
 }
 
 /// Records a primary's positions, or raises a standby's lag to the time by which it trails them.
-async fn compare(
+async fn track_replication_lag(
     progress: &Progress,
     spec: &ProbeSpec,
     report: Report,

@@ -195,12 +195,12 @@ impl Names {
         }
         let mut news = self.entry(name, begun).subscribe();
         let has_result = |known: &CachedName| {
-            let family = known.chosen(choice);
+            let family = known.entry_for_family(choice);
             known.asking.is_none() || family.answered.is_some() || family.trouble.is_some()
         };
         drop(timeout_at(begun + limit, news.wait_for(has_result)).await);
         let known = news.borrow();
-        let family = known.chosen(choice);
+        let family = known.entry_for_family(choice);
         let is_answered =
             family.answered.is_some() && family.trouble.is_none() && !known.from_before;
         let now = Instant::now();
@@ -350,7 +350,7 @@ impl CachedName {
         [&self.v6, &self.v4]
     }
 
-    fn chosen(&self, choice: FamilyChoice) -> &Family {
+    fn entry_for_family(&self, choice: FamilyChoice) -> &Family {
         if choice.is_ipv6 { &self.v6 } else { &self.v4 }
     }
 

@@ -129,7 +129,7 @@ impl Rfc2136 {
     }
 
     /// Tests for a DNSKEY with a prerequisite, which needs neither a query nor a transfer.
-    async fn is_signed(&self) -> Result<bool, Failure> {
+    async fn is_zone_signed(&self) -> Result<bool, Failure> {
         let mut test = Message::query();
         test.add_answer(whole_set(self.zone.clone(), RecordType::DNSKEY, DNSClass::NONE));
         Ok(self.send_update(test).await? == ResponseCode::YXRRSet)
@@ -152,7 +152,7 @@ impl Rfc2136 {
     /// Errors: the key may not do that.
     async fn must_clear_for_cname(&self, names: &[&DnsName]) -> Result<bool, Failure> {
         // A signed zone has also shown that the server obeys the prerequisite of the next request.
-        if names.is_empty() || !self.is_signed().await? {
+        if names.is_empty() || !self.is_zone_signed().await? {
             return Ok(false);
         }
         let test = dry_run_deletion(&self.zone, names)?;
@@ -219,19 +219,22 @@ impl Rfc2136 {
         })?;
         let code = response.code;
         let is_last = code != ResponseCode::NoError || is_last(&response);
-        exchange
-            .response
-            .verify(&bytes, is_last, self.seconds())
-            .map_err(|why| failure(code, format!("{why} (response: {code}); {CHECK_KEY}")))?;
+        exchange.response.verify(&bytes, is_last, self.seconds()).map_err(|why| {
+            failure_from_response_code(code, format!("{why} (response: {code}); {CHECK_KEY}"))
+        })?;
         Ok(response)
     }
 }
 
 fn require_success(code: ResponseCode) -> Result<(), Failure> {
-    if code == ResponseCode::NoError { Ok(()) } else { Err(failure(code, explain(code))) }
+    if code == ResponseCode::NoError {
+        Ok(())
+    } else {
+        Err(failure_from_response_code(code, explain(code)))
+    }
 }
 
-fn failure(code: ResponseCode, why: String) -> Failure {
+fn failure_from_response_code(code: ResponseCode, why: String) -> Failure {
     match code {
         ResponseCode::NoError | ResponseCode::ServFail => Failure::unavailable(why),
         _ => Failure::failed(why),
@@ -384,7 +387,7 @@ fn encode_with_name_deletions(changes: &[Change], names: &[&DnsName]) -> Result<
 }
 
 /// Returns the deletion of a record that no service has, which needs the permission for its type.
-fn harmless_deletion(name: &DnsName, kind: Kind) -> Option<rr::Record> {
+fn permission_test_deletion(name: &DnsName, kind: Kind) -> Option<rr::Record> {
     let value = match kind {
         Kind::A => "255.255.255.254",
         Kind::Aaaa => "100::ffff:ffff:ffff:fffe",
@@ -484,7 +487,8 @@ impl Provider for Rfc2136 {
 
     async fn check_permissions(&self, sets: &[(DnsName, Kind)]) -> Result<(), Failure> {
         let mut update = Message::query();
-        let deletions = sets.iter().filter_map(|(name, kind)| harmless_deletion(name, *kind));
+        let deletions =
+            sets.iter().filter_map(|(name, kind)| permission_test_deletion(name, *kind));
         update.authorities.extend(deletions);
         self.update(update).await?;
         self.must_clear_for_cname(&names_changing_type(sets)).await.map(drop)

@@ -213,7 +213,7 @@ fn sort_key(name: &str) -> String {
 }
 
 /// Returns how many of the names, from the first, are complete in a page that starts at the first.
-fn count_complete_names(names: &[DnsName], page: &Page) -> usize {
+fn count_fully_listed_names(names: &[DnsName], page: &Page) -> usize {
     let next = page.next.iter().find(|(key, _)| key == "name").map(|(_, name)| sort_key(name));
     let keys: Vec<String> = names.iter().map(|name| sort_key(name.as_str())).collect();
     let is_complete = |key: &String| *key >= keys[0] && next.as_ref().is_none_or(|next| key < next);
@@ -273,7 +273,7 @@ fn push_change(xml: &mut String, action: &str, change: &Change, route: &Route) {
 }
 
 /// Returns the deletion of a set that no zone has.
-fn impossible_deletion(name: &DnsName, kind: Kind) -> Change {
+fn permission_test_deletion(name: &DnsName, kind: Kind) -> Change {
     let value = match kind {
         Kind::A => "192.0.2.0",
         Kind::Aaaa => "2001:db8::",
@@ -316,7 +316,7 @@ impl Provider for Route53 {
     async fn lookup(&self, names: &[DnsName]) -> Result<Found, Failure> {
         let start = names.first().map(|name| ("name".to_owned(), format!("{}.", name.as_str())));
         let page = self.list(Vec::from_iter(start)).await?;
-        match count_complete_names(names, &page) {
+        match count_fully_listed_names(names, &page) {
             0 => Err(Failure::failed(
                 "the records of one name do not fit on one page of the provider's API",
             )),
@@ -327,7 +327,7 @@ impl Provider for Route53 {
     /// An IAM policy can limit names and types. It is evaluated before the batch, which is invalid.
     async fn check_permissions(&self, sets: &[(DnsName, Kind)]) -> Result<(), Failure> {
         let changes: Vec<_> =
-            sets.iter().map(|(name, kind)| impossible_deletion(name, *kind)).collect();
+            sets.iter().map(|(name, kind)| permission_test_deletion(name, *kind)).collect();
         match self.post(&changes).await {
             Err(error) if !error.is_invalid_batch => Err(error.failure),
             _ => Ok(()),
@@ -413,7 +413,7 @@ mod tests {
             [("a.test.", 0), ("1.a.test.", 1), ("_holdfast.a.test.", 1), ("b.a.test.", 2)]
         {
             let page = Page { records: Vec::new(), next: vec![("name".into(), next.into())] };
-            assert_eq!(count_complete_names(&names, &page), expected, "{next}");
+            assert_eq!(count_fully_listed_names(&names, &page), expected, "{next}");
         }
     }
 

@@ -96,13 +96,13 @@ impl Layout<'_> {
     }
 
     /// Returns the types with which the endpoints would be written.
-    pub(super) fn endpoint_kinds(&self) -> Vec<Kind> {
+    pub(super) fn endpoint_record_kinds(&self) -> Vec<Kind> {
         let mut kinds = Vec::new();
         for (address, ips) in &self.forms.endpoints {
             if self.is_cname(address) {
                 kinds.push(Kind::Cname);
             } else {
-                kinds.extend(ips.iter().copied().map(address_kind));
+                kinds.extend(ips.iter().copied().map(address_record_kind));
             }
         }
         kinds
@@ -149,7 +149,7 @@ impl Layout<'_> {
     }
 }
 
-pub(super) fn address_kind(ip: IpAddr) -> Kind {
+pub(super) fn address_record_kind(ip: IpAddr) -> Kind {
     if ip.is_ipv4() { Kind::A } else { Kind::Aaaa }
 }
 

@@ -7,7 +7,7 @@ use holdfast_types::DnsName;
 use sha2::{Digest as _, Sha256};
 
 use super::Shares;
-use super::layout::{Layout, address_kind};
+use super::layout::{Layout, address_record_kind};
 use crate::records::{Destination, Kind, RecordSet, Route, Sets, Weight};
 
 /// Route 53's limit on weighted sets of one name and type.
@@ -19,7 +19,7 @@ impl Layout<'_> {
     /// Returns the aliases that replace a CNAME; `None` unless every hosted zone is known.
     pub(super) fn aliases(&self, cname: &RecordSet) -> Option<Sets> {
         let mut served = Vec::new();
-        for (value, share) in self.shares(Kind::Cname, cname) {
+        for (value, share) in self.traffic_shares(Kind::Cname, cname) {
             let host = self.hosts().find(|host| host.as_str() == value)?;
             served.push((host, self.alias(host)?, share));
         }
@@ -45,7 +45,7 @@ impl Layout<'_> {
     /// Returns a weighted set for each served value.
     pub(super) fn weighted_values(&self, kind: Kind, plain: &RecordSet) -> RecordSet {
         let destination = |value| Destination::Values { ttl: plain.ttl, values: vec![value] };
-        let shares = self.shares(kind, plain).into_iter();
+        let shares = self.traffic_shares(kind, plain).into_iter();
         self.weighted_record_set(
             kind,
             shares.map(|(value, share)| (destination(value), share)).collect(),
@@ -88,12 +88,12 @@ impl Layout<'_> {
     fn has_family(&self, host: &DnsName, kind: Kind) -> bool {
         let endpoint = self.forms.endpoints.iter().find(|(it, _)| it.host_name() == Some(host));
         let ips = endpoint.map(|(_, ips)| ips.as_slice()).unwrap_or_default();
-        ips.iter().any(|ip| address_kind(*ip) == kind)
+        ips.iter().any(|ip| address_record_kind(*ip) == kind)
             || ips.is_empty() && kind == Kind::A
             || self.existing_alias(host, kind).is_some()
     }
 
-    fn shares(&self, kind: Kind, plain: &RecordSet) -> Shares {
+    fn traffic_shares(&self, kind: Kind, plain: &RecordSet) -> Shares {
         match self.forms.shares.get(&kind) {
             Some(shares) if self.is_weighted() => shares.clone(),
             _ => plain.values.keys().map(|value| (value.clone(), 1)).collect(),
@@ -113,7 +113,7 @@ impl Layout<'_> {
             if routes.len() < MAX_WEIGHTED_SETS
                 && routes.iter().all(|it| it.destination != destination)
             {
-                let identifier = self.identifier(kind, &destination);
+                let identifier = self.record_set_identifier(kind, &destination);
                 routes.push(Route { weight: Some(Weight { identifier, value }), destination });
             }
         }
@@ -142,7 +142,7 @@ impl Layout<'_> {
     }
 
     /// Returns the identifier that a person gave to this destination, or one derived from it.
-    fn identifier(&self, kind: Kind, destination: &Destination) -> String {
+    fn record_set_identifier(&self, kind: Kind, destination: &Destination) -> String {
         let values = destination.values(kind);
         let present =
             self.existing_routes(kind).iter().filter(|it| it.destination.values(kind) == values);

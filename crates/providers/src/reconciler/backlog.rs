@@ -67,7 +67,7 @@ impl Schedule<'_> {
     pub(super) fn follow(&mut self, newest: Desired) {
         let before = std::mem::replace(&mut self.desired, newest.clone());
         if before.names.is_empty() {
-            self.estimate_progress();
+            self.infer_unwritten_names();
         }
         for (name, old, new) in before.names.differences(&newest.names) {
             if new.is_none() {
@@ -107,7 +107,7 @@ impl Schedule<'_> {
     }
 
     /// Infers from the replicated state what other leaders have left unwritten.
-    pub(super) fn estimate_progress(&mut self) {
+    pub(super) fn infer_unwritten_names(&mut self) {
         self.progress.retain(|_, progress| *progress == Progress::Moved);
         let decisions = &self.desired.decisions;
         let moved = decisions.moved().map(|name| (name, Progress::Moved));
@@ -122,7 +122,7 @@ impl Schedule<'_> {
     }
 
     /// Plans every name, and returns those that have fallen behind.
-    pub(super) fn plan_all(&mut self) -> Vec<DnsName> {
+    pub(super) fn plan_all_names(&mut self) -> Vec<DnsName> {
         let wanted = self.desired.names.clone();
         let known = Owner::marked(&self.mirror.zone).chain(self.entries.keys().cloned());
         let unwanted: Vec<_> = known.filter(|name| !wanted.contains_key(name)).collect();
@@ -147,7 +147,7 @@ impl Schedule<'_> {
         let plan = match self.desired.names.get(name).cloned() {
             Some(mut target) => {
                 self.preserve_proxy_flag(name, &mut target);
-                self.compare(name, &target)
+                self.plan_changes_for_name(name, &target)
             }
             None if self.owner.owns(&self.mirror.zone, name) => Plan::orphaned(name),
             None => return drop(self.outcomes.remove(name)),
@@ -188,7 +188,7 @@ impl Schedule<'_> {
         }
     }
 
-    fn compare(&mut self, name: &DnsName, target: &Target) -> Plan {
+    fn plan_changes_for_name(&mut self, name: &DnsName, target: &Target) -> Plan {
         let zone = self.are_records_known(name).then_some(&self.mirror.zone);
         let mut plan = Plan::of(self.spec, &self.owner, zone, name, target);
         if plan.state.is_accepted() {
@@ -220,18 +220,18 @@ impl Schedule<'_> {
 
     pub(super) fn are_records_known(&self, name: &DnsName) -> bool {
         self.mirror.is_current(name)
-            && name_and_marker(name).all(|one| self.mirror.is_current(&one))
+            && name_and_ownership_marker(name).all(|one| self.mirror.is_current(&one))
     }
 
     /// Requires that a name and its marker are read again before the name is written.
     pub(super) fn invalidate(&mut self, name: &DnsName) {
-        name_and_marker(name).for_each(|one| self.mirror.invalidate(&one));
+        name_and_ownership_marker(name).for_each(|one| self.mirror.invalidate(&one));
         self.plan(name);
     }
 }
 
 /// Returns a name and the name of its marker.
-pub(super) fn name_and_marker(name: &DnsName) -> impl Iterator<Item = DnsName> {
+pub(super) fn name_and_ownership_marker(name: &DnsName) -> impl Iterator<Item = DnsName> {
     std::iter::once(name.clone()).chain(Owner::marker_name(name))
 }
 

@@ -12,7 +12,7 @@ use crate::api::{Cursor, Failure, MOST_RECORDS, Page};
 use crate::records::{Change, Kind, Record, Zone};
 
 #[derive(Default)]
-pub(super) struct Mirror {
+pub(super) struct ZoneMirror {
     pub(super) zone: Zone,
     /// Until there is one, only names that were looked up are known.
     pub(super) last_scan: Option<CompletedScan>,
@@ -53,7 +53,7 @@ struct Scan {
     invalidated: BTreeSet<DnsName>,
 }
 
-impl Mirror {
+impl ZoneMirror {
     pub(super) fn record_freshness(&self, name: &DnsName) -> RecordFreshness {
         let usual = if self.last_scan.is_some() {
             RecordFreshness::Current
@@ -118,7 +118,7 @@ impl Mirror {
     }
 
     /// Returns when the scan in progress requested its last page.
-    pub(super) fn page_requested_at(&self) -> Option<Instant> {
+    pub(super) fn last_page_request_time(&self) -> Option<Instant> {
         self.scan.as_ref().map(|scan| scan.requested_at)
     }
 

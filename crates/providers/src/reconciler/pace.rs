@@ -35,12 +35,12 @@ impl Pace {
     }
 
     /// Returns the earliest time of a write or a lookup.
-    pub(super) fn next_urgent_request_at(&self) -> Instant {
+    pub(super) fn next_urgent_request_time(&self) -> Instant {
         self.next_request_time(URGENT_BURST)
     }
 
     /// Returns the earliest time of background work.
-    pub(super) fn next_background_request_at(&self) -> Instant {
+    pub(super) fn next_background_request_time(&self) -> Instant {
         self.next_request_time(BACKGROUND_BURST)
     }
 

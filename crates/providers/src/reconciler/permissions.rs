@@ -44,7 +44,7 @@ impl Permissions {
     }
 
     /// Returns the next sets to check; at most `limit`.
-    pub(super) fn next_sets(&mut self, limit: usize) -> Vec<(DnsName, Kind)> {
+    pub(super) fn next_record_sets_to_check(&mut self, limit: usize) -> Vec<(DnsName, Kind)> {
         if self.groups.is_empty() {
             let queued = std::iter::from_fn(|| self.queue.pop_first());
             self.groups.push(queued.take(limit / Kind::MANAGED.len()).collect());

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use holdfast_types::DnsName;
 use tokio::time::Instant;
 
-use super::backlog::{Progress, name_and_marker};
-use super::mirror::Mirror;
+use super::backlog::{Progress, name_and_ownership_marker};
+use super::mirror::ZoneMirror;
 use super::schedule::{ATTEMPTS, Batch, Fence, Schedule};
 use crate::api::{Failure, FailureKind, Found, Page};
 use crate::ownership::Owner;
@@ -74,7 +74,7 @@ impl Schedule<'_> {
         self.reset_fence(!is_first_fence);
         if self.fence.record.as_ref().map(|fence| fence.ttl) != former_ttl {
             // The fence's TTL shows the lowest one that the provider accepts.
-            self.plan_all();
+            self.plan_all_names();
         }
         if is_first_fence {
             // Another leader may have created a fence too. The pause grows if it never shows up.
@@ -154,7 +154,7 @@ impl Schedule<'_> {
         result: Result<Found, Failure>,
     ) {
         let Some(first) = names.first() else { return };
-        let name = Owner::name_from_marker(first).unwrap_or_else(|| first.clone());
+        let name = Owner::name_from_ownership_marker(first).unwrap_or_else(|| first.clone());
         let found = match result {
             Ok(found) => found,
             Err(failure) => {
@@ -170,19 +170,19 @@ impl Schedule<'_> {
         if name == self.owner.fence {
             let knew_names = self.fence.record.is_some() || self.mirror.last_scan.is_some();
             self.mirror.replace(&name, &found.records);
-            if self.compare_fence() == FenceWriter::AnotherWriter {
-                self.mirror = Mirror::default();
+            if self.detect_fence_writer() == FenceWriter::AnotherWriter {
+                self.mirror = ZoneMirror::default();
                 self.mirror.replace(&name, &found.records);
                 if knew_names {
-                    self.estimate_progress();
-                    self.plan_all();
+                    self.infer_unwritten_names();
+                    self.plan_all_names();
                 }
             }
             return;
         }
         self.store_lookup(&name, names, found.names, &found.records);
         if self.limits.reads_ahead {
-            self.store_following_names(&found.records);
+            self.store_other_names_on_page(&found.records);
         }
     }
 
@@ -206,22 +206,22 @@ impl Schedule<'_> {
     }
 
     /// Stores the other waiting names that are on a page together with their markers.
-    fn store_following_names(&mut self, page: &[Record]) {
+    fn store_other_names_on_page(&mut self, page: &[Record]) {
         // The records of the last name may continue on the next page.
         let Some(last) = page.last() else { return };
         let complete: BTreeSet<_> =
             page.iter().map(|record| &record.name).filter(|name| **name != last.name).collect();
         for &name in &complete {
             let is_waiting = self.entries.get(name).is_some_and(|it| self.awaits_lookup(name, it));
-            if is_waiting && name_and_marker(name).all(|one| complete.contains(&one)) {
-                let names: Vec<_> = name_and_marker(name).collect();
+            if is_waiting && name_and_ownership_marker(name).all(|one| complete.contains(&one)) {
+                let names: Vec<_> = name_and_ownership_marker(name).collect();
                 self.store_lookup(name, &names, names.len(), page);
             }
         }
     }
 
     /// Compares the fence that was just read with the expected one.
-    fn compare_fence(&mut self) -> FenceWriter {
+    fn detect_fence_writer(&mut self) -> FenceWriter {
         self.fence.may_have_advanced = false;
         let found = self.owner.fence_in(&self.mirror.zone);
         let values: Vec<_> = found.into_iter().flat_map(|set| set.values.keys()).collect();
@@ -285,7 +285,7 @@ impl Schedule<'_> {
     }
 
     fn restart_scan(&mut self) {
-        if self.mirror.page_requested_at().is_some() {
+        if self.mirror.last_page_request_time().is_some() {
             self.mirror.abandon_scan();
             self.scan_at = Instant::now();
         }
@@ -295,14 +295,15 @@ impl Schedule<'_> {
         self.scan_at = Instant::now() + self.spec.scan_interval();
         self.pages.reset();
         self.lookups.reset();
-        let advanced_by = self.mirror.is_current(&self.owner.fence).then(|| self.compare_fence());
+        let advanced_by =
+            self.mirror.is_current(&self.owner.fence).then(|| self.detect_fence_writer());
         self.may_scan_be_inconsistent = advanced_by == Some(FenceWriter::AnotherWriter);
         if self.may_scan_be_inconsistent {
-            self.estimate_progress();
+            self.infer_unwritten_names();
         }
         self.fence.needs_test = true;
         self.permissions.start_round();
-        for name in self.plan_all() {
+        for name in self.plan_all_names() {
             if advanced_by == Some(FenceWriter::Nobody) {
                 self.drift += 1;
                 tracing::warn!(%name, "records at a DNS provider were changed outside Holdfast");

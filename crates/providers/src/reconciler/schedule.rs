@@ -17,8 +17,8 @@ use holdfast_types::DnsName;
 use holdfast_types::shared_map::SharedMap;
 use tokio::time::Instant;
 
-use super::backlog::{Entry, Progress, name_and_marker};
-use super::mirror::{Mirror, RecordFreshness};
+use super::backlog::{Entry, Progress, name_and_ownership_marker};
+use super::mirror::{RecordFreshness, ZoneMirror};
 use super::pace::{Backoff, Pace};
 use super::permissions::Permissions;
 use crate::api::{Cursor, Failure, Limits, listing_order};
@@ -83,7 +83,7 @@ pub(super) struct Schedule<'a> {
     pub(super) owner: Owner,
     pub(super) limits: Limits,
     pub(super) desired: Desired,
-    pub(super) mirror: Mirror,
+    pub(super) mirror: ZoneMirror,
     pub(super) fence: Fence,
     pub(super) entries: BTreeMap<DnsName, Entry>,
     pub(super) progress: BTreeMap<DnsName, Progress>,
@@ -114,7 +114,7 @@ impl<'a> Schedule<'a> {
             owner,
             limits,
             desired: Desired::default(),
-            mirror: Mirror::default(),
+            mirror: ZoneMirror::default(),
             fence: Fence::default(),
             entries: BTreeMap::new(),
             progress: BTreeMap::new(),
@@ -136,8 +136,8 @@ impl<'a> Schedule<'a> {
 
     /// Returns the next step. `is_idle` says that no background request is in progress.
     pub(super) fn next(&mut self, now: Instant, is_idle: bool) -> Step {
-        if now < self.pace.next_urgent_request_at() {
-            return Step::Wait(self.pace.next_urgent_request_at());
+        if now < self.pace.next_urgent_request_time() {
+            return Step::Wait(self.pace.next_urgent_request_time());
         }
         let Some(request) = self.choose_step(now, is_idle) else {
             return Step::Wait(self.next_event_time(now));
@@ -158,7 +158,7 @@ impl<'a> Schedule<'a> {
             if let Some(request) = self.urgent_request(now, lookup) {
                 return Some(request);
             }
-            if now < self.pace.next_background_request_at() {
+            if now < self.pace.next_background_request_time() {
                 return None;
             }
         }
@@ -174,10 +174,10 @@ impl<'a> Schedule<'a> {
     fn next_permission_check(&mut self) -> Vec<(DnsName, Kind)> {
         if self.spec.r#type == DnsProviderType::Cloudflare {
             // A token covers the whole zone, so one check without sets stands for all names.
-            self.permissions.next_sets(usize::MAX);
+            self.permissions.next_record_sets_to_check(usize::MAX);
             return Vec::new();
         }
-        self.permissions.next_sets(self.limits.records)
+        self.permissions.next_record_sets_to_check(self.limits.records)
     }
 
     /// Returns the next time at which [`Self::choose_step`] may decide otherwise.
@@ -186,8 +186,8 @@ impl<'a> Schedule<'a> {
         let backoffs = self.entries.values().map(|entry| &entry.failures).chain(requests);
         backoffs
             .filter_map(Backoff::retry_at)
-            .chain([self.scan_at, self.pace.next_background_request_at()])
-            .chain(self.mirror.page_requested_at().map(|at| at + STALLED_AFTER))
+            .chain([self.scan_at, self.pace.next_background_request_time()])
+            .chain(self.mirror.last_page_request_time().map(|at| at + STALLED_AFTER))
             .filter(|at| *at > now)
             .fold(now + self.spec.scan_interval(), Instant::min)
     }
@@ -206,7 +206,7 @@ impl<'a> Schedule<'a> {
         };
         self.scan_at <= now
             || self.mirror.last_scan.is_none()
-            || self.mirror.page_requested_at().is_some()
+            || self.mirror.last_page_request_time().is_some()
             || self.entries.values().any(awaits_scan)
     }
 
@@ -249,7 +249,7 @@ impl<'a> Schedule<'a> {
 
     fn is_scan_stalled(&self, now: Instant) -> bool {
         self.pages.count() >= ATTEMPTS
-            || self.mirror.page_requested_at().is_some_and(|at| at + STALLED_AFTER <= now)
+            || self.mirror.last_page_request_time().is_some_and(|at| at + STALLED_AFTER <= now)
     }
 
     /// Estimates the number of requests until a scan is complete.
@@ -276,7 +276,8 @@ impl<'a> Schedule<'a> {
             return lookup.map(|fence| Step::Lookup(vec![fence]));
         }
         if let Some(name) = lookup.filter(|name| self.must_look_up_before_writes(name, now)) {
-            let unread = name_and_marker(&name).filter(|one| !self.mirror.is_current(one));
+            let unread =
+                name_and_ownership_marker(&name).filter(|one| !self.mirror.is_current(one));
             return Some(Step::Lookup(unread.collect()));
         }
         // Only a scan shows that this is the right zone for a first fence.

@@ -153,7 +153,7 @@ impl State {
                 request.id
             ),
         };
-        if self.index.rights.person_rule().may_control_actor(&request.by, actor) {
+        if self.index.rights.same_person_rule().may_control_actor(&request.by, actor) {
             return Err(denied(format!("{} cannot approve their own request", actor.name)));
         }
         let all = &self.index.rights;
@@ -197,7 +197,7 @@ impl State {
         actor: &Actor,
         command: &Command,
     ) -> Result<(), Rejection> {
-        self.check_conferred_access(actor, command)?;
+        self.check_grant_does_not_outlast_actor(actor, command)?;
         let elevations = &self.data.elevations;
         let declared = command.declaration().filter(|_| !elevations.requests.is_empty());
         let ask = declared.map(|key| Ask::of_declaration(&key));

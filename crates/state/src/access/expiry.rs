@@ -124,7 +124,7 @@ fn alert_schedules(data: &Snapshot) -> Vec<AlertSchedule<'_>> {
     }
     let newest = data.credentials.newest_certificates();
     for one in data.credentials.certificates.values() {
-        let until = one.usage_end(newest[one.holder.as_str()]);
+        let until = one.usage_end_time(newest[one.holder.as_str()]);
         if data.at < until {
             all.extend(AlertSchedule::from_certificate(one, until));
             all.push(AlertSchedule::from_ca(one, until));

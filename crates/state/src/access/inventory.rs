@@ -87,7 +87,7 @@ impl KnownCertificate {
     }
 
     /// Returns the time until which it counts as in use, given the holder's newest certificate.
-    pub(super) fn usage_end(&self, newest: &Self) -> Timestamp {
+    pub(super) fn usage_end_time(&self, newest: &Self) -> Timestamp {
         if self.serial == newest.serial {
             self.forgotten_at()
         } else if self.last_used > newest.first_used + CERTIFICATE_HANDOVER_TIME {
@@ -165,7 +165,7 @@ impl Credentials {
         let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
         all.sort_by_cached_key(|one| {
             let newest = newest[one.holder.as_str()];
-            let is_in_use = now < one.usage_end(newest);
+            let is_in_use = now < one.usage_end_time(newest);
             (Reverse(is_in_use), one.serial != newest.serial, one.expires_at)
         });
         let mut per_holder = BTreeMap::<&str, usize>::new();

@@ -43,7 +43,7 @@ impl Rights {
 
 impl State {
     /// Checks that an authorized command confers no access that outlasts the sender's own.
-    pub(super) fn check_conferred_access(
+    pub(super) fn check_grant_does_not_outlast_actor(
         &self,
         actor: &Actor,
         command: &Command,

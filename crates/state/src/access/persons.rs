@@ -16,12 +16,12 @@ pub const OWN_WAIVER_EXPLANATION: &str =
 
 /// How a logic version tells persons apart.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct PersonRule {
+pub struct SamePersonRule {
     /// `false` below [`ANOTHER_PERSON`], where only approval policies look beyond equal names.
     is_shared: bool,
 }
 
-impl PersonRule {
+impl SamePersonRule {
     /// Returns the rule of a logic version.
     pub fn at(logic_version: u32) -> Self {
         Self { is_shared: logic_version >= ANOTHER_PERSON }
@@ -91,7 +91,7 @@ mod tests {
             ("ann", "anna", false, false),
         ] {
             for (version, expected) in [(18, at_18), (19, at_19)] {
-                let rule = PersonRule::at(version);
+                let rule = SamePersonRule::at(version);
                 assert_eq!(
                     rule.may_be_same_person(one, other),
                     expected,

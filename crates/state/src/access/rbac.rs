@@ -37,7 +37,7 @@ use holdfast_ops::resource::{
 use holdfast_types::id::ResourceName;
 use holdfast_types::time::Timestamp;
 
-use crate::access::persons::PersonRule;
+use crate::access::persons::SamePersonRule;
 use crate::log::command::{Actor, ActorKind, Rejection};
 
 /// Prefix of the actor's name for a dynamic update, which the zone's own rules judge.
@@ -157,8 +157,8 @@ impl Rights {
     }
 
     /// Returns the rule by which two-person features tell persons apart.
-    pub fn person_rule(&self) -> PersonRule {
-        PersonRule::at(self.logic_version)
+    pub fn same_person_rule(&self) -> SamePersonRule {
+        SamePersonRule::at(self.logic_version)
     }
 
     /// Returns `true` if a binding gives the role breakglass, so each use has to be reported.
@@ -191,7 +191,7 @@ impl Rights {
 
     /// Returns `true` if a workload may report on a service only because every workload may report
     /// on every service, through a role without `declare`.
-    pub(crate) fn has_only_blanket_grant(&self, actor: &Actor, report: &Ask) -> bool {
+    pub(crate) fn has_only_wildcard_grant(&self, actor: &Actor, report: &Ask) -> bool {
         let is_blanket = |grant: &Arc<Grant>| {
             grant.given.on.is_empty()
                 && grant.given.subjects.iter().any(|subject| subject == "workload:*")

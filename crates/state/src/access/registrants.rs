@@ -50,7 +50,7 @@ impl<'a> Registrant<'a> {
             || rights.check(actor, &ask(Verb::Declare)).is_ok()
         {
             ReportScope::Unrestricted
-        } else if rights.has_only_blanket_grant(actor, &ask(Verb::Report)) {
+        } else if rights.has_only_wildcard_grant(actor, &ask(Verb::Report)) {
             ReportScope::AdmittingPools
         } else {
             ReportScope::OwnEndpoints

@@ -24,7 +24,7 @@ use holdfast_types::time::Timestamp;
 pub(crate) use self::blocked::why_blocked;
 pub use self::deliveries::DeliverySummary;
 pub use self::evacuations::{EvacuationSummary, evacuations, reported_placement};
-pub(crate) use self::overrides::AnswerFacts;
+pub(crate) use self::overrides::OverrideEvaluator;
 use self::overrides::attribution;
 pub use self::overrides::{OverrideState, OverrideSummary, UnmetReason};
 use self::readiness::ClusterFacts;

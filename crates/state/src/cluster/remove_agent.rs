@@ -21,7 +21,7 @@ impl State {
         self.published.mark_agents();
         self.void_observer(work, agent);
         work.emit(None, Event::AgentRemoved { agent });
-        self.derive_all_records(work);
+        self.update_all_name_server_records(work);
         self.resync_all_secondaries(work.index);
         self.sweep(work, SweepScope::All);
         Ok(Reply::Done)

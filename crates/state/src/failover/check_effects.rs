@@ -66,7 +66,8 @@ impl ServiceState {
     pub(crate) fn lacks_capacity(&self) -> bool {
         let reported = &self.guidance.capacities;
         let percent = |name: &EndpointName| self.capacity_percent(name);
-        capacity::shortage_with_reports(&self.spec, &self.selection, reported, percent).is_some()
+        capacity::shortage_with_reported_capacities(&self.spec, &self.selection, reported, percent)
+            .is_some()
     }
 
     /// Returns how much of its part of a pool's capacity an endpoint provides, in percent.

@@ -75,7 +75,7 @@ impl State {
                     last_good: service.last_good.as_deref(),
                     moves: &service.moves,
                 },
-                limits: service.limits_after_approval(occasion),
+                limits: service.limits_after_approved_move(occasion),
                 now,
             });
             let mut decision = service.with_role_cause(decision);
@@ -123,7 +123,7 @@ impl ServiceState {
     }
 
     /// The approval of one address family's move leaves the other family held.
-    pub(super) fn limits_after_approval(&self, occasion: &DecisionContext<'_>) -> Limits<'_> {
+    pub(super) fn limits_after_approved_move(&self, occasion: &DecisionContext<'_>) -> Limits<'_> {
         let mut limits: Limits<'_> = occasion.limits;
         if occasion.is_approved {
             limits.approved =

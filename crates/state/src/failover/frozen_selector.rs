@@ -47,7 +47,7 @@ impl State {
             if paused_until.is_none() {
                 service.activate_placed_pool(&health);
             }
-            let limits = service.limits_after_approval(occasion);
+            let limits = service.limits_after_approved_move(occasion);
             let decision = decide(&Inputs {
                 spec: &service.spec,
                 declared: occasion.touch == Touch::Declared,

@@ -29,9 +29,9 @@ impl State {
     pub(crate) fn service_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let mut records = self.operator_intents(service);
         for record in self.window_intents(&service.spec) {
-            records.extend(service.split_drain_by_admission(record));
+            records.extend(service.split_drain_by_safety_rules(record));
         }
-        records.extend(self.ttl_intent(service));
+        records.extend(self.lower_ttl_intent(service));
         records.extend(self.drill_intent(service));
         let pauses = pauses_of((self.data.pause.as_ref(), &self.data.pauses), &service.spec);
         records.extend(pauses.map(|(part, pause)| Intent::from_pause(part, pause)));
@@ -68,7 +68,7 @@ impl State {
     }
 
     /// Returns the record of a run's `lower_ttl` step.
-    fn ttl_intent(&self, service: &ServiceState) -> Option<Intent> {
+    fn lower_ttl_intent(&self, service: &ServiceState) -> Option<Intent> {
         let run = self.data.runs.get(&RunId(service.guidance.ttl_lowered_by?))?;
         Some(Intent {
             owner: IntentOwner::Plan(run.plan.clone()),
@@ -146,7 +146,7 @@ impl State {
 
 impl ServiceState {
     /// Divides a window's drain into the part that safety rules have admitted, and the rest.
-    fn split_drain_by_admission(&self, record: Intent) -> Vec<Intent> {
+    fn split_drain_by_safety_rules(&self, record: Intent) -> Vec<Intent> {
         let IntentSelector::Endpoints(wanted) = &record.selector else {
             return Vec::from([record]);
         };

@@ -177,7 +177,7 @@ impl State {
         // The copy has neither a writer nor dependencies, so it could not find their obstacles.
         let mut evacuations = data.evacuations.clone();
         evacuations.retain(|region, _| {
-            service.evacuation_record(region).is_some_and(|it| it.obstacle.is_none())
+            service.evacuation_drain_intent(region).is_some_and(|it| it.obstacle.is_none())
         });
         let kinds = [ResourceKind::Maintenance, ResourceKind::SafetyRule, ResourceKind::Switch];
         let windows = data.resources.iter().filter(|(key, _)| kinds.contains(&key.kind));

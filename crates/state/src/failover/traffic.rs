@@ -123,7 +123,7 @@ impl TrafficRequest<'_> {
         self.rejection(record, record.owner.end_command(self.service))
     }
 
-    fn explain_hint(&self) -> String {
+    fn explain_command_hint(&self) -> String {
         format!("holdfast explain {}", self.service)
     }
 }
@@ -177,7 +177,9 @@ impl State {
         let selection = after.selection.clone();
         match (&edits.target, request.goal) {
             (Some(target), _) => after.check_served_from_pool(target, request)?,
-            (None, TrafficGoal::Drain(scope)) if service.first_served_in_scope(scope).is_some() => {
+            (None, TrafficGoal::Drain(scope))
+                if service.first_served_endpoint_in_scope(scope).is_some() =>
+            {
                 copy.check_drain_took_effect(after, scope, request)?;
                 edits.switchover =
                     selection.active.clone().filter(|it| service.needs_switchover(it));
@@ -185,7 +187,7 @@ impl State {
             (None, _) => {}
         }
         if edits.switchover.is_some() {
-            self.check_switchover_on_copy(request, &edits)?;
+            self.dry_run_switchover(request, &edits)?;
         }
 
         let dns = &service.spec.dns;
@@ -201,7 +203,7 @@ impl State {
     }
 
     /// Makes the edits on a copy that has the writer. Errors: the switchover is refused.
-    fn check_switchover_on_copy(
+    fn dry_run_switchover(
         &self,
         request: &TrafficRequest<'_>,
         edits: &TrafficEdits,
@@ -249,7 +251,7 @@ impl State {
         match edits.target.as_ref().filter(|_| edits.skips_delays) {
             Some(pool) if edits.is_failback => self.fail_back(work, request, pool, reason)?,
             Some(pool) => {
-                drop(self.change_service(id, |service, _| service.admit_healthy_endpoints(pool)))
+                self.change_service(id, |service, _| service.admit_healthy_endpoints(pool));
             }
             None => {}
         }
@@ -302,7 +304,7 @@ impl State {
         let answer = &service.selection;
         if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {
             return service
-                .first_served_in_scope(scope)
+                .first_served_endpoint_in_scope(scope)
                 .map_or(Ok(()), |it| Err(missing_ipv4_rejection(it, request)));
         }
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
@@ -332,7 +334,7 @@ impl State {
 }
 
 impl ServiceState {
-    fn first_served_in_scope(&self, scope: &Scope) -> Option<&Served> {
+    fn first_served_endpoint_in_scope(&self, scope: &Scope) -> Option<&Served> {
         self.selection.served.iter().find(|it| scope.covers(&it.endpoint, Some(&it.pool)))
     }
 
@@ -364,7 +366,7 @@ impl ServiceState {
                 Some(record) => request.override_rejection(record),
                 None => request.rejection(
                     format!("pool {serving} would get the traffic"),
-                    request.explain_hint(),
+                    request.explain_command_hint(),
                 ),
             });
         }
@@ -375,7 +377,7 @@ impl ServiceState {
         if self.selection.is_all_down_in(Ipv4) && self.spec.endpoints().any(has_live_ipv4) {
             return Err(request.rejection(
                 format!("pool {pool} has no working IPv4 endpoint"),
-                request.explain_hint(),
+                request.explain_command_hint(),
             ));
         }
         let was_left = |served: &&Served| {

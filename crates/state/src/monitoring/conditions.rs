@@ -398,10 +398,14 @@ impl OfService<'_> {
     /// Confirming an automatic failover by hand repairs nothing, so it must not resolve the alert.
     fn is_firing_during_manual_move(&self, family: AlertFamily, part: &str) -> bool {
         self.is_moved_manually
-            && self.data.alerts.get(&self.key(family, part)).is_some_and(|alert| alert.is_firing())
+            && self
+                .data
+                .alerts
+                .get(&self.service_alert_key(family, part))
+                .is_some_and(|alert| alert.is_firing())
     }
 
-    fn key(&self, family: AlertFamily, part: &str) -> AlertKey {
+    fn service_alert_key(&self, family: AlertFamily, part: &str) -> AlertKey {
         let id = &self.service.spec.id;
         match part {
             "" => AlertKey::new(family.label(), id.as_str()),
@@ -451,7 +455,7 @@ impl OfService<'_> {
     }
 
     /// Returns `true` for an observed service that has never been up, such as a trial import.
-    fn is_observed_and_never_up(&self) -> bool {
+    fn is_never_up_in_observe_mode(&self) -> bool {
         let states = || self.service.endpoints.values();
         self.service.spec.failover.mode == Mode::Observe
             && states().any(|state| state.expected_down)
@@ -482,7 +486,7 @@ impl OfService<'_> {
                 | AlertFamily::OverrideEnds
         );
         let mut severity = family.severity(spec.dns.tier);
-        if follows && (!self.above.is_empty() || self.is_observed_and_never_up()) {
+        if follows && (!self.above.is_empty() || self.is_never_up_in_observe_mode()) {
             severity = severity.min(Severity::Warning);
         }
         let labels = spec.context.metadata.labels().chain(labels).chain(more.iter().copied());
@@ -499,7 +503,7 @@ impl OfService<'_> {
             let regions = warns_early.then_some(self.regions);
             condition.causes.extend(outer_causes(self.service, &condition.labels, regions));
         }
-        let key = self.key(family, part);
+        let key = self.service_alert_key(family, part);
         self.holding.insert(key, condition);
     }
 }

@@ -8,14 +8,14 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_types::spec::Pool;
 
 use crate::ServiceState;
-use crate::analysis::summary::{AnswerFacts, OverrideState, UnmetReason};
+use crate::analysis::summary::{OverrideEvaluator, OverrideState, UnmetReason};
 
 /// Returns the strongest unmet override that needs an operator.
 pub(super) fn override_needing_operator(service: &ServiceState) -> Option<Intent> {
     if service.selection.basis == Basis::Unjudged {
         return None;
     }
-    let facts = AnswerFacts {
+    let facts = OverrideEvaluator {
         spec: &service.spec,
         answer: &service.selection,
         blocked: service.blocked.as_deref(),

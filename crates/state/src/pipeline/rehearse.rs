@@ -6,7 +6,7 @@ use super::{ApplyContext, State};
 use crate::Snapshot;
 use crate::log::command::{Entry, Rejection, Reply};
 use crate::regions::inherited_config::Descent;
-use crate::store::index::{Index, indexed_fork};
+use crate::store::index::{Index, complete_forked_index};
 
 /// A copy of a state that shares its services, zones and history with the original.
 #[derive(Debug)]
@@ -19,7 +19,7 @@ impl Fork {
     /// Indexes resources, overrides and alerts. The result is fit only for [`State::rehearse`].
     pub fn into_state(self) -> State {
         let empty = State::new(self.data.group);
-        let (data, index) = indexed_fork(self.data, self.index);
+        let (data, index) = complete_forked_index(self.data, self.index);
         State { data, index, ..empty }
     }
 }

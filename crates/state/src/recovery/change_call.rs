@@ -36,7 +36,7 @@ impl State {
         id: CallId,
         change: &CallChange,
     ) -> Result<Reply, Rejection> {
-        self.change_claim(work, CallPhase::Claimed(agent), id, change)
+        self.apply_claimant_change(work, CallPhase::Claimed(agent), id, change)
     }
 
     /// `ChangeGuardCall`: like `ChangeCall`, for the guard of an endpoint.
@@ -48,19 +48,23 @@ impl State {
         id: CallId,
         change: &CallChange,
     ) -> Result<Reply, Rejection> {
-        let call =
-            self.data.calls.open.get(&id).filter(|call| call.is_for_guard(service, endpoint));
+        let call = self
+            .data
+            .calls
+            .open
+            .get(&id)
+            .filter(|call| call.is_assigned_to_endpoint_guard(service, endpoint));
         let is_deleted = |call: &Call| {
             !call.is_claimed() && Hook::named(&self.data.resources, &call.hook).is_none()
         };
         if call.is_none_or(|call| is_deleted(call)) {
             return Err(Rejection::Superseded(format!("{endpoint} has no open call {id}")));
         }
-        self.change_claim(work, CallPhase::AtGuard, id, change)
+        self.apply_claimant_change(work, CallPhase::AtGuard, id, change)
     }
 
     /// Applies a change by the sender whose claims have this phase.
-    fn change_claim(
+    fn apply_claimant_change(
         &mut self,
         work: &mut ApplyContext<'_>,
         phase: CallPhase,

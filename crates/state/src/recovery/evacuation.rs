@@ -69,7 +69,7 @@ impl Evacuation {
         self.pending.contains(service) == self.is_returning
     }
 
-    pub(crate) fn set_service_covered(&mut self, service: &ServiceId, is_covered: bool) {
+    pub(crate) fn set_service_included(&mut self, service: &ServiceId, is_covered: bool) {
         if is_covered == self.is_returning {
             self.pending.insert(service.clone());
         } else {
@@ -117,7 +117,7 @@ impl Snapshot {
 
 impl ServiceState {
     /// Returns the record by which a region's evacuation drains the service, or would like to.
-    pub(crate) fn evacuation_record(&self, region: &RegionName) -> Option<&Intent> {
+    pub(crate) fn evacuation_drain_intent(&self, region: &RegionName) -> Option<&Intent> {
         let mut records = self.guidance.intents.iter();
         records.find(|it| matches!(&it.owner, IntentOwner::Evacuation(of) if of == region))
     }
@@ -144,7 +144,7 @@ impl ServiceState {
 }
 
 /// The audit log has evacuations as placements of this plan.
-fn plan_name() -> ResourceName {
+fn evacuation_plan_name() -> ResourceName {
     ResourceName::new(EVACUATE).expect("the constant is a name")
 }
 
@@ -239,7 +239,8 @@ impl State {
         if self.is_writer_immovable(service, region) {
             return Some(IntentObstacle::NoSwitchoverHook);
         }
-        let has_begun = service.evacuation_record(region).is_some_and(|it| it.obstacle.is_none());
+        let has_begun =
+            service.evacuation_drain_intent(region).is_some_and(|it| it.obstacle.is_none());
         if has_begun || service.selection.served.is_empty() {
             return None;
         }
@@ -269,12 +270,12 @@ impl State {
 
     /// Returns this service, or the one that it waits for, if that should have left and has not.
     fn stuck_dependency(&self, id: &ServiceId, region: &RegionName) -> Option<ServiceId> {
-        let cause = match &self.data.services.get(id)?.evacuation_record(region)?.obstacle {
+        let cause = match &self.data.services.get(id)?.evacuation_drain_intent(region)?.obstacle {
             Some(IntentObstacle::Dependency(cause)) => cause,
             _ => id,
         };
         let service = self.data.services.get(cause)?;
-        let obstacle = &service.evacuation_record(region)?.obstacle;
+        let obstacle = &service.evacuation_drain_intent(region)?.obstacle;
         let could_leave = matches!(obstacle, None | Some(IntentObstacle::SafetyRule(_)))
             && service.spec.endpoints().any(|(pool, _)| pool.region.as_ref() != Some(region));
         (could_leave && service.is_served_from(region)).then(|| cause.clone())
@@ -324,7 +325,7 @@ impl State {
             service.guidance.evacuated_home =
                 homes.find(|pool| drained.contains(pool)).map(Into::into);
         });
-        let plan = plan_name();
+        let plan = evacuation_plan_name();
         let change = if drained.is_empty() {
             GuidanceChange::Unplaced { plan, back, reason: format!("{id} is no longer evacuated") }
         } else {
@@ -346,14 +347,14 @@ impl State {
             .get(id)
             .filter(|service| service.guidance.has_plan_or_evacuation())?;
         let regions =
-            self.data.evacuations.keys().filter(|it| service.evacuation_record(it).is_some());
+            self.data.evacuations.keys().filter(|it| service.evacuation_drain_intent(it).is_some());
         let regions: Vec<RegionName> = regions.cloned().collect();
         for region in &regions {
-            self.change_evacuation(region, |evacuation| evacuation.set_service_covered(id, false));
+            self.change_evacuation(region, |evacuation| evacuation.set_service_included(id, false));
         }
         work.touch(id, Touch::Ordered);
         Some(Event::Guided(GuidanceChange::Unplaced {
-            plan: plan_name(),
+            plan: evacuation_plan_name(),
             back: None,
             reason: reason.into(),
         }))
@@ -363,7 +364,7 @@ impl State {
     pub(crate) fn remove_from_evacuations(&mut self, id: &ServiceId) {
         let listing = self.data.evacuations.iter().filter(|(_, it)| it.pending.contains(id));
         for region in listing.map(|(region, _)| region.clone()).collect::<Vec<_>>() {
-            self.change_evacuation(&region, |it| it.set_service_covered(id, !it.is_returning));
+            self.change_evacuation(&region, |it| it.set_service_included(id, !it.is_returning));
         }
     }
 }

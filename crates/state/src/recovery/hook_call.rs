@@ -218,7 +218,11 @@ impl Call {
     }
 
     /// Returns `true` if the guard of this endpoint runs the call.
-    pub fn is_for_guard(&self, service: &ServiceId, endpoint: &EndpointName) -> bool {
+    pub fn is_assigned_to_endpoint_guard(
+        &self,
+        service: &ServiceId,
+        endpoint: &EndpointName,
+    ) -> bool {
         self.service.as_ref() == Some(service) && self.guard.as_ref() == Some(endpoint)
     }
 

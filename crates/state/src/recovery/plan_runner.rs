@@ -158,7 +158,7 @@ impl State {
             None => {
                 let next = next_steps(run, self.data.at);
                 if let Some(steps) = left_behind::due_catch_up_tasks(run, &next, self.data.at) {
-                    return self.begin_catch_up(work, run, steps);
+                    return self.start_deferred_tasks(work, run, steps);
                 }
                 next
             }

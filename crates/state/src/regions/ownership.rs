@@ -58,7 +58,7 @@ impl State {
             }
             ZoneMove::Reclaim { apex } => self.reclaim_zone(work, apex),
         }?;
-        self.derive_all_records(work);
+        self.update_all_name_server_records(work);
         Ok(reply)
     }
 

@@ -13,14 +13,14 @@ use crate::log::command::Rejection;
 
 impl State {
     /// Returns `true` if services must suit this provider.
-    fn constrains_services(&self, provider: &DnsProvider) -> bool {
+    fn requires_compatible_services(&self, provider: &DnsProvider) -> bool {
         !provider.dry_run || self.data.logic_version < INERT_DRY_RUNS
     }
 
     /// Returns the zones below a provider's in which services must suit another provider instead.
-    fn constraining_subzones(&self, provider: &DnsProvider) -> Vec<DnsName> {
+    fn subzones_of_other_providers(&self, provider: &DnsProvider) -> Vec<DnsName> {
         DnsProvider::all(&self.data.resources)
-            .filter(|(_, other)| self.constrains_services(other))
+            .filter(|(_, other)| self.requires_compatible_services(other))
             .map(|(_, other)| other.zone.clone())
             .filter(|zone| *zone != provider.zone && zone.is_within(&provider.zone))
             .collect()
@@ -35,8 +35,8 @@ impl State {
         let around = DnsProvider::all(resources).filter(|(_, it)| dns.name.is_within(&it.zone));
         for (name, provider) in around {
             if let Some(why) = provider.refusal(service)
-                && self.constrains_services(provider)
-                && provider.covers(&dns.name, &self.constraining_subzones(provider))
+                && self.requires_compatible_services(provider)
+                && provider.covers(&dns.name, &self.subzones_of_other_providers(provider))
             {
                 let problem = format!("dnsprovider {name} writes {}, and {why}", dns.name);
                 return Err(Rejection::InvalidSpec(spec_error("dns.name", problem)));
@@ -54,10 +54,10 @@ impl State {
                 next_step: "apply the DnsProvider with --in global".into(),
             });
         }
-        if !self.constrains_services(provider) {
+        if !self.requires_compatible_services(provider) {
             return Ok(());
         }
-        let subzones = self.constraining_subzones(provider);
+        let subzones = self.subzones_of_other_providers(provider);
         let refused = self
             .data
             .services

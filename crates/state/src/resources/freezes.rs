@@ -108,7 +108,7 @@ impl State {
     }
 
     fn is_waived_by_other_person(&self, waiver: &Waiver, actor: &Actor) -> bool {
-        !self.index.rights.person_rule().may_control_actor(&waiver.approved_by, actor)
+        !self.index.rights.same_person_rule().may_control_actor(&waiver.approved_by, actor)
     }
 
     /// Returns the right that a command needs which only adds waivers to a stored freeze.
@@ -138,7 +138,7 @@ impl State {
         }
         let ask = Ask::new(Verb::Approve, ResourceKind::Freeze.noun(), &resource.name);
         self.index.rights.check(actor, &ask)?;
-        self.index.rights.person_rule().require_human_user(actor, "waive a freeze")?;
+        self.index.rights.same_person_rule().require_human_user(actor, "waive a freeze")?;
         let other = waivers.find(|waiver| waiver.approved_by != actor.name);
         let Some(Waiver { approved_by, .. }) = other else { return Ok(()) };
         let problem =

@@ -71,7 +71,7 @@ impl State {
         let digest = stored::hash(&*zone, self.data.logic_version).to_string();
         work.emit(None, Event::ZoneApplied { zone: zone.name.clone(), digest });
         self.record_revision(work, &DeclarationKey::Zone(zone.name.clone()), replaced);
-        self.derive_records(work, &zone.name);
+        self.update_name_server_records(work, &zone.name);
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
 

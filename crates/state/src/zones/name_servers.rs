@@ -43,19 +43,23 @@ impl State {
         };
         state.dns_addresses = addresses.to_vec();
         self.published.mark_agents();
-        self.derive_all_records(work);
+        self.update_all_name_server_records(work);
         Ok(Reply::Done)
     }
 
     /// Updates every zone after a change of the agents or of a zone's owner.
-    pub(crate) fn derive_all_records(&mut self, work: &mut ApplyContext<'_>) {
+    pub(crate) fn update_all_name_server_records(&mut self, work: &mut ApplyContext<'_>) {
         for apex in self.data.zones.keys().cloned().collect::<Vec<_>>() {
-            self.derive_records(work, &apex);
+            self.update_name_server_records(work, &apex);
         }
     }
 
     /// Updates the records of one zone that follow from the members.
-    pub(super) fn derive_records(&mut self, work: &mut ApplyContext<'_>, apex: &DnsName) {
+    pub(super) fn update_name_server_records(
+        &mut self,
+        work: &mut ApplyContext<'_>,
+        apex: &DnsName,
+    ) {
         if self.data.logic_version < MEMBER_NAME_SERVERS || self.is_frozen_name(apex) {
             return;
         }

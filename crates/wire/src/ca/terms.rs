@@ -21,7 +21,7 @@ pub(super) const USUAL_LIFETIME: Duration = Duration::from_secs(365 * 86_400);
 pub const OPERATOR_PREFIX: &str = "operator@";
 
 /// Returns the name of a host's administrator, cut to the 64 characters that a certificate holds.
-pub fn operator_name(host: &str) -> String {
+pub fn host_operator_name(host: &str) -> String {
     format!("{OPERATOR_PREFIX}{host:.55}")
 }
 

@@ -73,13 +73,13 @@ impl Sighting {
 }
 
 /// Held by each open connection of a certificate.
-pub(super) type ConnectionToken = Arc<()>;
+pub(super) type OpenConnectionGuard = Arc<()>;
 
 #[derive(Debug)]
 struct Entry {
     sighting: Sighting,
     connected_at: Timestamp,
-    connections: ConnectionToken,
+    connections: OpenConnectionGuard,
     /// Fingerprints of the CAs that the client says it trusts.
     trusts: Vec<String>,
 }
@@ -104,7 +104,7 @@ impl Seen {
         &self,
         chain: Arc<[CertificateFacts]>,
         at: Timestamp,
-    ) -> Option<ConnectionToken> {
+    ) -> Option<OpenConnectionGuard> {
         let leaf = chain.first()?;
         if leaf.identity.as_ref()?.kind == ActorKind::Agent {
             return None;

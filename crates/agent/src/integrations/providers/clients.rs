@@ -10,7 +10,7 @@ use bytes::Bytes;
 use holdfast_consensus::Group;
 use holdfast_notify::Delivery;
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec};
-use holdfast_providers::{Connections, Provider, Relays, connect, serve_relayed};
+use holdfast_providers::{Connections, Provider, Relays, connect, serve_relayed_request};
 use holdfast_seal::SealingKeys;
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, ResourceName};
@@ -98,7 +98,7 @@ impl ProviderClients {
         let (revision, request): (ProviderRevision, _) =
             postcard::take_from_bytes(&message.body).map_err(|_| malformed())?;
         let client = self.get(&revision).await.map_err(failed)?;
-        let response = timeout(RELAY_LIMIT, serve_relayed(&*client, request)).await;
+        let response = timeout(RELAY_LIMIT, serve_relayed_request(&*client, request)).await;
         let response = response.map_err(|_| failed("the provider did not respond".into()))?;
         response.map(Bytes::from).ok_or_else(malformed)
     }

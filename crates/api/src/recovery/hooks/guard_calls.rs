@@ -88,7 +88,7 @@ impl Watch {
         view.calls
             .open
             .values()
-            .filter(|call| call.is_for_guard(&self.service, &self.endpoint))
+            .filter(|call| call.is_assigned_to_endpoint_guard(&self.service, &self.endpoint))
             .take(MAX_CONCURRENT_CALLS)
             .filter(|call| call.phase != CallPhase::Resting)
             .map(|call| describe(&view, call))

@@ -166,7 +166,7 @@ async fn a_stalled_host_keeps_its_timers_only_while_it_has_a_quorum() {
 
 #[tokio::test(start_paused = true)]
 async fn a_late_wake_up_is_a_stall_for_ten_rounds_and_a_long_round_is_none() {
-    let stalls = Stalls::default();
+    let stalls = SchedulingStalls::default();
     let deadline = Instant::now() + ms(20);
     let starve = async {
         tokio::time::sleep(ms(10)).await;
@@ -182,7 +182,7 @@ async fn a_late_wake_up_is_a_stall_for_ten_rounds_and_a_long_round_is_none() {
 
 #[tokio::test(start_paused = true)]
 async fn a_stalled_peer_changes_no_timers_but_does_not_hide_a_distant_one() {
-    let mut cluster = Cluster::formed(3).await;
+    let cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
     let group = cluster.group(leader).clone();
     group.status().wait_for(|status| status.members.len() == 3).await.expect("it runs");

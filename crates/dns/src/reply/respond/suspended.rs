@@ -24,7 +24,7 @@ impl Responder {
     }
 
     fn is_secondary_refresh(&self, wire: &[u8], peer: Peer) -> bool {
-        let Some(apex) = soa_question(wire) else { return false };
+        let Some(apex) = soa_query_name(wire) else { return false };
         let served = self.handler.published().and_then(|view| view.answers().zones.get(&apex));
         let Some(served) = served else { return false };
         let transfer = &served.zone.transfer;
@@ -34,7 +34,7 @@ impl Responder {
     }
 }
 
-fn soa_question(wire: &[u8]) -> Option<DnsName> {
+fn soa_query_name(wire: &[u8]) -> Option<DnsName> {
     let message = Message::from_vec(wire).ok()?;
     let query = message.queries.first()?;
     (query.query_type() == RecordType::SOA).then(|| core_name(&LowerName::from(query.name())))

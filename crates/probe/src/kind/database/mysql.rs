@@ -60,7 +60,7 @@ pub(super) async fn probe(
         Err(lacks_tls())
     } else {
         session.log_in(check, &greeting.nonce).await?;
-        session.state().await
+        session.query_channels_and_variables().await
     };
     session.connection.close(&packet(0, &[COM_QUIT])).await;
     let (channels, variables) = found?;
@@ -194,7 +194,7 @@ impl Session {
     }
 
     /// Returns the replication channels and the variables.
-    async fn state(&mut self) -> Step<(Vec<Row>, Variables)> {
+    async fn query_channels_and_variables(&mut self) -> Step<(Vec<Row>, Variables)> {
         // A primary is asked too, so that a missing privilege shows before a failover.
         let channels = match self.query("SHOW REPLICA STATUS").await? {
             Some(rows) => rows,

@@ -29,7 +29,7 @@ pub(super) struct Position {
 /// What an observer remembers of earlier database probes.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
-    histories: SharedResults<History>,
+    histories: SharedResults<PositionHistory>,
     /// For each server, its counter when commits last waited, and when that value was first seen.
     waits: SharedResults<(u64, Instant)>,
 }
@@ -58,7 +58,7 @@ impl Progress {
     }
 
     /// Histories are kept by service, because a restored copy of a database has the original's identifier.
-    fn history(&self, spec: &ProbeSpec, position: Position) -> SharedResult<History> {
+    fn history(&self, spec: &ProbeSpec, position: Position) -> SharedResult<PositionHistory> {
         let key = (&spec.target.service, &spec.target.check, position.log);
         self.histories.entry(stored::encode(&key, LOGIC_VERSION))
     }
@@ -66,9 +66,9 @@ impl Progress {
 
 /// Positions of the primary in ascending order, and when they were seen.
 #[derive(Debug, Default)]
-struct History(VecDeque<(Position, Instant)>);
+struct PositionHistory(VecDeque<(Position, Instant)>);
 
-impl History {
+impl PositionHistory {
     fn record(&mut self, position: Position, now: Instant, max_lag: Duration) {
         // After a restore or a failover with data loss, no standby will reach the later positions.
         self.0.retain(|(earlier, _)| *earlier <= position);
@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn lag_counts_from_the_first_position_that_the_standby_lacks() {
         let start = Instant::now();
-        let mut history = History::default();
+        let mut history = PositionHistory::default();
         for (seconds, offset) in [(0, 10), (100, 10), (101, 20), (102, 30), (103, 30)] {
             history.record(at(1, offset), start + SECOND * seconds, MAX_LAG);
         }
@@ -112,7 +112,7 @@ mod tests {
     #[test]
     fn a_bounded_history_still_reaches_beyond_the_limit() {
         let start = Instant::now();
-        let mut history = History::default();
+        let mut history = PositionHistory::default();
         for tick in 1..=1000_u32 {
             history.record(at(1, tick.into()), start + SECOND / 10 * tick, MAX_LAG);
         }
@@ -124,7 +124,7 @@ mod tests {
     fn positions_of_a_former_primary_do_not_count() {
         let start = Instant::now();
         let later = start + SECOND * 60;
-        let mut history = History::default();
+        let mut history = PositionHistory::default();
         history.record(at(1, 90), start, MAX_LAG);
         history.record(at(2, 50), start + SECOND, MAX_LAG);
         assert_eq!(history.lag(at(2, 50), later), Duration::ZERO);

@@ -36,17 +36,17 @@ pub(crate) struct BodyBudget {
     bytes: Semaphore,
     searches: Arc<Semaphore>,
     slow_searches: Arc<Semaphore>,
-    services: Mutex<BTreeMap<ServiceId, Arc<ServiceShare>>>,
+    services: Mutex<BTreeMap<ServiceId, Arc<ServiceBodyUsage>>>,
 }
 
 #[derive(Debug)]
-struct ServiceShare {
+struct ServiceBodyUsage {
     bytes: AtomicUsize,
     search: Arc<Semaphore>,
     last_slow_search: Mutex<Option<Instant>>,
 }
 
-impl ServiceShare {
+impl ServiceBodyUsage {
     fn is_slow(&self) -> bool {
         let last = *self.last_slow_search.lock();
         last.is_some_and(|at| at.elapsed() < SLOW_PERIOD)
@@ -55,7 +55,7 @@ impl ServiceShare {
 
 /// The permission to search one body. Dropping it ends the search.
 pub(super) struct BodySearchPermit {
-    share: Arc<ServiceShare>,
+    share: Arc<ServiceBodyUsage>,
     started_at: Instant,
     _permits: Vec<OwnedSemaphorePermit>,
 }
@@ -86,7 +86,7 @@ impl Default for BodyBudget {
 /// The memory of one body. Dropping it returns the memory to the budget.
 pub(super) struct Reservation {
     budget: Arc<BodyBudget>,
-    share: Arc<ServiceShare>,
+    share: Arc<ServiceBodyUsage>,
     bytes: usize,
 }
 
@@ -95,7 +95,7 @@ impl Reservation {
         let mut services = budget.services.lock();
         services.retain(|_, share| Arc::strong_count(share) > 1 || share.is_slow());
         let share = services.entry(service.clone()).or_insert_with(|| {
-            Arc::new(ServiceShare {
+            Arc::new(ServiceBodyUsage {
                 bytes: AtomicUsize::new(0),
                 search: Arc::new(Semaphore::new(1)),
                 last_slow_search: Mutex::default(),

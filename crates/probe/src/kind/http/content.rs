@@ -42,7 +42,12 @@ struct BodyWindowResult {
 
 impl BodyWindowResult {
     /// Stores the values. Returns `true` if the outcome is final, and then keeps the notes too.
-    fn report(&mut self, trace: &mut Trace, store: ExtractionSink<'_>, is_at_limit: bool) -> bool {
+    fn store_values_and_outcome(
+        &mut self,
+        trace: &mut Trace,
+        store: ExtractionSink<'_>,
+        is_at_limit: bool,
+    ) -> bool {
         for (name, value) in std::mem::take(&mut self.values) {
             store(trace, name, value);
         }
@@ -76,7 +81,7 @@ pub(super) async fn check(
         now,
         trace.new_scratch_trace(),
     );
-    if examined.report(trace, &mut *store, window == limit) {
+    if examined.store_values_and_outcome(trace, &mut *store, window == limit) {
         return examined.outcome;
     }
     let mut reserved = Reservation::new(&net.bodies, &course.spec.target.service);
@@ -111,7 +116,7 @@ pub(super) async fn check(
         trace.end_body_search();
         (buffer, examined) =
             searched.map_err(|error| abstained(AbstentionKind::Resources, error.to_string()))?;
-        if examined.report(trace, &mut *store, window == limit) {
+        if examined.store_values_and_outcome(trace, &mut *store, window == limit) {
             return examined.outcome;
         }
     }

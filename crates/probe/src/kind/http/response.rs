@@ -27,7 +27,7 @@ const LONGEST_VALUE: usize = 8 * 1024;
 const LOOKAHEAD: usize = 4;
 
 /// A value, or why the response has none.
-type Found<T> = Result<T, String>;
+type ValueOrReason<T> = Result<T, String>;
 
 /// A response with the first `window` bytes of its body, which are decoded on demand.
 pub(super) struct Response<'a> {
@@ -107,7 +107,7 @@ impl<'a> Response<'a> {
         if is_decided { Ok(()) } else { Err(self.too_long()) }
     }
 
-    fn json(&self, pointer: &str, detail: Detail) -> Step<Found<Option<Value>>> {
+    fn json(&self, pointer: &str, detail: Detail) -> Step<ValueOrReason<Option<Value>>> {
         let body = self.body()?;
         if body.is_truncated {
             return Err(self.too_long());
@@ -122,7 +122,7 @@ impl<'a> Response<'a> {
     }
 
     /// Returns the whole seconds since a time; zero if it is in the future.
-    fn age(&self, value: Option<Value>) -> Found<Vec<Vec<u8>>> {
+    fn seconds_since_timestamp(&self, value: Option<Value>) -> ValueOrReason<Vec<Vec<u8>>> {
         let Some(value) = value.filter(|value| !value.is_null()) else { return Ok(Vec::new()) };
         let Some(time) = value.as_str().and_then(|text| text.parse::<Timestamp>().ok()) else {
             let shown = excerpt(value.to_string().as_bytes());
@@ -136,7 +136,7 @@ impl<'a> Response<'a> {
         &self,
         field: &ResponseField,
         detail: Detail,
-    ) -> Step<Found<(Vec<Vec<u8>>, ValueType)>> {
+    ) -> Step<ValueOrReason<(Vec<Vec<u8>>, ValueType)>> {
         if field.part == ResponsePart::Header {
             let values = self.answer.headers.get_all(field.key.as_str()).iter();
             let values = values.map(|value| value.as_bytes().to_vec()).collect();
@@ -144,7 +144,9 @@ impl<'a> Response<'a> {
         }
         if field.part == ResponsePart::Age {
             let found = self.json(&field.key, Detail::Whole)?;
-            return Ok(found.and_then(|value| self.age(value)).map(|age| (age, ValueType::Data)));
+            return Ok(found
+                .and_then(|value| self.seconds_since_timestamp(value))
+                .map(|age| (age, ValueType::Data)));
         }
         let is_length = field.part == ResponsePart::Length;
         let found = self.json(&field.key, if is_length { Detail::Outline } else { detail })?;

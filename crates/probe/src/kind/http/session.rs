@@ -112,7 +112,11 @@ impl Session<'_> {
                 (answer, None, Some(socket))
             }
         };
-        check_head(check, &answer, course.trace.time_to_headers().saturating_sub(began))?;
+        check_version_and_header_time(
+            check,
+            &answer,
+            course.trace.time_to_headers().saturating_sub(began),
+        )?;
         content::check(course, check, self.extractions, answer, store).await?;
         if let Some(socket) = socket {
             socket.run(course.trace, &net.patterns, &check.dialogue).await?;
@@ -248,7 +252,7 @@ fn check_tls_after_redirects(
 }
 
 /// Checks the version of a response, and the time until its headers.
-fn check_head(check: &HttpCheck, answer: &Answer, took: Duration) -> Step {
+fn check_version_and_header_time(check: &HttpCheck, answer: &Answer, took: Duration) -> Step {
     if check.reject_http10 && answer.is_http10 {
         let detail = "the response is in HTTP/1.0, which reject_http10 forbids";
         return Err(failed(Phase::Assert, FailureKind::Protocol, detail));

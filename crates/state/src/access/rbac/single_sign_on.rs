@@ -16,7 +16,7 @@ use crate::log::command::{Actor, Rejection};
 impl Rights {
     /// Returns `true` if the rules for users of the identity provider apply to an actor.
     pub fn is_single_sign_on(&self, actor: &Actor) -> bool {
-        actor.single_sign_on_version().is_some_and(|version| version <= self.logic_version)
+        actor.min_logic_version_for_sso().is_some_and(|version| version <= self.logic_version)
     }
 
     /// Checks that a binding names a signed-in user or one of their groups; other actors pass.

@@ -87,7 +87,7 @@ impl Budget {
                     if rules.declared.get(service).is_none_or(|&changed| sequence > changed) {
                         // What is dead or drained is left whatever the budget says, also when another pool comes up later.
                         let left = (*cause == Cause::Failed
-                            || self.follows_failover(view, service, from, to)
+                            || self.is_move_due_to_manual_failover(view, service, from, to)
                             || self.is_unfit(
                                 view,
                                 at,
@@ -158,7 +158,7 @@ impl Budget {
     }
 
     /// Returns `true` if a move leads to a manual failover's target, or off a pool ahead of it.
-    fn follows_failover(
+    fn is_move_due_to_manual_failover(
         &self,
         view: &View,
         id: &ServiceId,

@@ -231,13 +231,13 @@ impl Group {
     /// Lets time pass as the leader's ticker does.
     pub(super) fn pass_through(&mut self, at: Timestamp) {
         while let Some(due) = self.reschedule_at.filter(|due| *due < at) {
-            self.run_deadlines(due);
+            self.process_due_deadlines(due);
             self.schedule_windows();
         }
-        self.run_deadlines(at);
+        self.process_due_deadlines(at);
     }
 
-    fn run_deadlines(&mut self, at: Timestamp) {
+    fn process_due_deadlines(&mut self, at: Timestamp) {
         for _ in 0..MOST_TICKS {
             let Some(due) = self.state.next_deadline().filter(|due| due.at <= at) else { break };
             self.now = self.now.max(due.at);

@@ -1,7 +1,7 @@
 //! Reports each override as effective, outranked or unmet, with the reason.
 //!
-//! The alert `OverrideUnmet` follows [`AnswerFacts::overrides`], so a change of that function needs a
-//! new logic version. The wording does not.
+//! The alert `OverrideUnmet` follows [`OverrideEvaluator::overrides`], so a change of that function
+//! needs a new logic version. The wording does not.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -121,7 +121,7 @@ impl UnmetReason {
 }
 
 /// The parts of a service that its overrides are compared with, in the state or in a view.
-pub(crate) struct AnswerFacts<'a> {
+pub(crate) struct OverrideEvaluator<'a> {
     pub(crate) spec: &'a Service,
     pub(crate) answer: &'a Selection,
     pub(crate) blocked: Option<&'a Blocked>,
@@ -129,7 +129,7 @@ pub(crate) struct AnswerFacts<'a> {
     pub(crate) is_up: &'a dyn Fn(&EndpointName) -> bool,
 }
 
-impl AnswerFacts<'_> {
+impl OverrideEvaluator<'_> {
     /// Returns the overrides, the strongest first. A manual failover appears once, by its target.
     pub(crate) fn overrides(&self, records: &[Intent]) -> Vec<OverrideSummary> {
         let is_implied = |record: &Intent| {
@@ -199,7 +199,7 @@ impl AnswerFacts<'_> {
 impl OverrideSummary {
     /// Returns the overrides of a service in a view, given its records.
     pub(crate) fn all(status: &ServiceStatus, records: &[Intent]) -> Vec<Self> {
-        let facts = AnswerFacts {
+        let facts = OverrideEvaluator {
             spec: &status.spec,
             answer: &status.selection,
             blocked: status.blocked.as_deref(),

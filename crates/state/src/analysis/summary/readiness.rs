@@ -123,7 +123,7 @@ impl<'a> ClusterFacts<'a> {
         readiness.obstacles.extend(pin.map(|(pin, _)| FailoverObstacle::Pinned(pin.owner.clone())));
         match status.selection.active.as_ref().filter(|_| has_pools) {
             Some(active) => {
-                readiness.obstacles.extend(self.operator_obstacle(status, active));
+                readiness.obstacles.extend(self.manual_action_obstacle(status, active));
                 readiness.obstacles.extend(self.safety_rule_obstacle(status));
                 service.find_standbys(active, &mut readiness);
             }
@@ -143,7 +143,7 @@ impl<'a> ClusterFacts<'a> {
         let pause = service.records.iter().find(|it| it.effect == IntentEffect::HoldAll);
         let forced_up = served
             .iter()
-            .filter_map(|it| service.forced_health_record(&it.pool, &it.endpoint))
+            .filter_map(|it| service.forced_health_override(&it.pool, &it.endpoint))
             .find(|record| record.effect == IntentEffect::ForceUp);
         let is_stale =
             |it: &Served| endpoint_status(status, &it.endpoint).is_some_and(|it| it.stale);
@@ -167,7 +167,7 @@ impl<'a> ClusterFacts<'a> {
     }
 
     /// Returns why leaving the active pool needs an operator. A plan's trigger replaces the mode.
-    fn operator_obstacle(
+    fn manual_action_obstacle(
         &self,
         status: &ServiceStatus,
         active: &PoolName,
@@ -204,7 +204,7 @@ struct ServiceWithOverrides<'s, 'r> {
 
 impl<'s> ServiceWithOverrides<'s, '_> {
     /// Returns the record that forces the health of an endpoint.
-    fn forced_health_record(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
+    fn forced_health_override(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
         self.records.iter().rfind(|record| {
             matches!(record.effect, IntentEffect::ForceUp | IntentEffect::ForceDown)
                 && record.selector.covers(pool, endpoint)
@@ -215,7 +215,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         if self.status.writer.as_ref().is_some_and(|writer| writer.is_behind(&endpoint.name)) {
             return false;
         }
-        match self.forced_health_record(&pool.name, &endpoint.name) {
+        match self.forced_health_override(&pool.name, &endpoint.name) {
             Some(record) => record.effect == IntentEffect::ForceUp,
             None => endpoint_status(self.status, &endpoint.name).is_some_and(|health| {
                 health.verdict == Verdict::Up && health.role != Some(EndpointRole::Lagging)

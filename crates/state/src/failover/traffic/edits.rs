@@ -24,7 +24,7 @@ use crate::{ServiceState, State};
 const MAX_NAMED: usize = 3;
 
 /// A request, with the state of its service.
-struct Planner<'a> {
+struct TrafficPlanner<'a> {
     state: &'a State,
     service: &'a ServiceState,
     request: &'a TrafficRequest<'a>,
@@ -48,7 +48,7 @@ impl State {
         let mut pools: Vec<&Pool> =
             service.spec.pools.iter().filter(|it| !it.endpoints.is_empty()).collect();
         pools.sort_by_key(|pool| pool.priority);
-        let planner = Planner {
+        let planner = TrafficPlanner {
             state: self,
             service,
             request,
@@ -56,16 +56,16 @@ impl State {
             pools,
         };
         match request.goal {
-            TrafficGoal::Failover(pool) => planner.failover(pool.as_ref()),
-            TrafficGoal::Failback => planner.failback(),
-            TrafficGoal::Drain(scope) => planner.drain(scope),
-            TrafficGoal::Undrain(scope) => planner.undrain(scope.as_ref()),
+            TrafficGoal::Failover(pool) => planner.plan_failover(pool.as_ref()),
+            TrafficGoal::Failback => planner.plan_failback(),
+            TrafficGoal::Drain(scope) => planner.plan_drain(scope),
+            TrafficGoal::Undrain(scope) => planner.plan_undrain(scope.as_ref()),
         }
     }
 }
 
-impl<'a> Planner<'a> {
-    fn failover(&self, name: Option<&PoolName>) -> Result<TrafficEdits, Rejection> {
+impl<'a> TrafficPlanner<'a> {
+    fn plan_failover(&self, name: Option<&PoolName>) -> Result<TrafficEdits, Rejection> {
         let first = self.highest_priority_pool()?;
         let usual = self.pool_when_all_healthy().unwrap_or(first);
         let id = self.request.service;
@@ -112,7 +112,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Returns to the pool that a plan chose. Only from there does it undo the plan's placement.
-    fn failback(&self) -> Result<TrafficEdits, Rejection> {
+    fn plan_failback(&self) -> Result<TrafficEdits, Rejection> {
         let first = self.highest_priority_pool()?;
         let usual = self.pool_when_all_healthy().unwrap_or(first);
         if self.is_serving(usual) && self.failovers_and_pins().is_empty() {
@@ -162,7 +162,7 @@ impl<'a> Planner<'a> {
     }
 
     /// A drain is never shortened, because another operator may rely on it.
-    fn drain(&self, scope: &Scope) -> Result<TrafficEdits, Rejection> {
+    fn plan_drain(&self, scope: &Scope) -> Result<TrafficEdits, Rejection> {
         let order = Order::Drain(scope.clone());
         check_scope(&self.service.spec, &order)?;
         let asked = self.request.lasting.unwrap_or(DEFAULT_DURATION);
@@ -178,7 +178,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Without a scope, a manual failover ends too.
-    fn undrain(&self, scope: Option<&Scope>) -> Result<TrafficEdits, Rejection> {
+    fn plan_undrain(&self, scope: Option<&Scope>) -> Result<TrafficEdits, Rejection> {
         self.check_no_duration("an undrain")?;
         let mut edits = TrafficEdits::default();
         let Some(scope) = scope else {
@@ -278,7 +278,9 @@ impl<'a> Planner<'a> {
             None => {
                 let problems = others.iter().filter_map(|pool| self.pool_problem(pool));
                 let problems: Vec<String> = problems.map(|problem| problem.why).collect();
-                Err(self.request.rejection(problems.join("; "), self.request.explain_hint()))
+                Err(self
+                    .request
+                    .rejection(problems.join("; "), self.request.explain_command_hint()))
             }
         }
     }
@@ -323,7 +325,7 @@ impl<'a> Planner<'a> {
             true => format!("pool {name} has fewer endpoints than its min_up of {min_up}"),
             false => format!("pool {name} is not healthy ({})", failures.join(", ")),
         };
-        let mut next_step = self.request.explain_hint();
+        let mut next_step = self.request.explain_command_hint();
         if may_recover {
             next_step
                 .insert_str(0, "a repaired endpoint stays DOWN until enough checks pass; see ");

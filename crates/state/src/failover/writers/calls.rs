@@ -130,13 +130,13 @@ impl Pass<'_, '_> {
             self.record_guard_result(&call.other, &ended);
         }
         if had_no_effect(&ended) {
-            self.undo_call_precautions(&call);
+            self.roll_back_call_preparation(&call);
         }
         self.fail(call.action, &call.other, problem);
     }
 
     /// Undoes the precautions for a call that has changed nothing.
-    fn undo_call_precautions(&mut self, call: &WriterCall) {
+    fn roll_back_call_preparation(&mut self, call: &WriterCall) {
         self.writer.revertible = call.revertible;
         for name in &call.marked {
             self.writer.standbys.entry(name.clone()).and_modify(|standby| standby.behind = false);
@@ -151,7 +151,7 @@ impl Pass<'_, '_> {
         });
         if let Some(call) = unclaimed {
             self.state.cancel_call(self.work, call.id);
-            self.undo_call_precautions(&call);
+            self.roll_back_call_preparation(&call);
         }
     }
 

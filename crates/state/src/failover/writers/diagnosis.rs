@@ -108,7 +108,7 @@ impl State {
             let symptom = opinion.failure.as_ref().map_or(Symptom::Dead, |it| it.kind.into());
             (opinion.state == ObserverState::Down).then_some(symptom)
         });
-        Symptom::combine_observers(seen.collect())
+        Symptom::majority_symptom(seen.collect())
     }
 
     /// Adds to a message about an endpoint that its heartbeat is missing, if it is.
@@ -265,7 +265,7 @@ impl Pass<'_, '_> {
         let Some(last) = last_failover else { return };
         if diagnosis.is_some_and(|it| it.symptom == last.symptom) {
             last.seen_at = self.at;
-        } else if last.has_helped(self.at) {
+        } else if last.has_resolved_symptom(self.at) {
             *last_failover = None;
         }
     }

@@ -91,7 +91,7 @@ impl Actor {
     }
 
     /// Returns the logic version from which the actor counts as one of single sign-on, if it does.
-    pub fn single_sign_on_version(&self) -> Option<u32> {
+    pub fn min_logic_version_for_sso(&self) -> Option<u32> {
         let is_named = Self::issuer_prefix(&self.name)? != Self::SINGLE_SIGN_ON;
         match self.kind {
             ActorKind::Person | ActorKind::Workload if is_named => Some(SEVERAL_ISSUERS),
@@ -102,7 +102,7 @@ impl Actor {
 
     /// Returns `true` if the actor's identity comes from an identity provider.
     pub fn is_single_sign_on(&self) -> bool {
-        self.single_sign_on_version().is_some()
+        self.min_logic_version_for_sso().is_some()
     }
 
     /// Returns the actor for commands that the group itself proposes.

@@ -58,7 +58,7 @@ impl State {
         self.check_right_to(actor, &to_approve(resource), Some(&resource.spec))?;
         self.index
             .rights
-            .person_rule()
+            .same_person_rule()
             .require_human_user(actor, "approve an exclusion or a waiver")?;
         self.check_approver_is_not_author(actor, resource)
     }
@@ -76,7 +76,7 @@ impl State {
         if *author == actor.name {
             return Ok(());
         }
-        let persons = self.index.rights.person_rule();
+        let persons = self.index.rights.same_person_rule();
         let key = DeclarationKey::Resource(resource.key());
         let revisions = self.data.revisions.get(&key.to_string());
         let is_writer = |writer: &Actor| {

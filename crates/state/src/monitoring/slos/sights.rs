@@ -43,7 +43,7 @@ pub(super) fn update_endpoint_histories(
     }
     let sights = named.iter().map(|(name, sight)| (name.as_str(), *sight)).collect();
     let first = trails.follow(slo, &sights, data.at).first().map_or(data.at, |step| step.from);
-    trails.journey_level_steps(slo, journey, first.max(trails.settled))
+    trails.journey_level_changes(slo, journey, first.max(trails.settled))
 }
 
 /// Returns the state of each endpoint that is served or has a trail, by its name.

@@ -67,7 +67,7 @@ fn explain_unconfirmed_recovery(run: &DrillRun) -> String {
 }
 
 /// Compares a complete recovery with its targets.
-fn compare_with_targets(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> Ending {
+fn compare_with_recovery_targets(run: &DrillRun, loss: SiteLoss, settings: &Settings) -> Ending {
     for (what, took, target) in
         [("recovery time", run.worst_recovery(), run.rto), ("lag", run.rpo, run.rpo_target)]
     {
@@ -123,7 +123,7 @@ impl State {
             } else if self.is_complete(&run)
                 && self.data.at >= run.deadline().min(self.held_until(&run))
             {
-                let ending = compare_with_targets(
+                let ending = compare_with_recovery_targets(
                     &run,
                     self.simulated_outage_impact(&run),
                     &self.data.settings,

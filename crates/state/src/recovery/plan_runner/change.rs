@@ -305,7 +305,7 @@ impl State {
         run: &PlanRun,
         name: &str,
     ) -> Result<(), Rejection> {
-        let persons = self.index.rights.person_rule();
+        let persons = self.index.rights.same_person_rule();
         persons.require_human_user(actor, "approve this step")?;
         let mut starter = run.by.clone();
         let is_starter = if self.data.logic_version < ANOTHER_PERSON {

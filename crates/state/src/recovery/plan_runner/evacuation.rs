@@ -100,7 +100,7 @@ impl State {
         let mut evacuation = self.evacuation_after_run(run, region);
         let former = self.data.evacuations.get(region);
         for (id, _) in run.targets.iter().filter(|(_, target)| target.wave > 0) {
-            evacuation.set_service_covered(id, former.is_some_and(|former| former.covers(id)));
+            evacuation.set_service_included(id, former.is_some_and(|former| former.covers(id)));
         }
         if let Some(mut former) = former.map(|former| Evacuation::clone(former)) {
             evacuation.earlier = core::mem::take(&mut former.earlier);
@@ -160,7 +160,7 @@ impl State {
         };
         if self.data.evacuations.get(region).is_some_and(|it| it.covers(&id) != is_covered) {
             self.change_evacuation(region, |evacuation| {
-                evacuation.set_service_covered(&id, is_covered)
+                evacuation.set_service_included(&id, is_covered)
             });
             if !is_covered {
                 self.end_migrated_placement(work, &id, region);
@@ -374,7 +374,7 @@ impl ServiceState {
 
     /// Returns why the service is still answered from an evacuated region, if it is.
     fn reason_not_evacuated(&self, region: &RegionName) -> Option<String> {
-        let record = self.evacuation_record(region)?;
+        let record = self.evacuation_drain_intent(region)?;
         match record.status(&self.guidance.intents, &self.spec, &self.selection) {
             IntentStatus::Effective => None,
             IntentStatus::Outranked(stronger) => Some(stronger.to_string()),

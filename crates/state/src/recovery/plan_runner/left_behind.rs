@@ -69,12 +69,12 @@ pub(super) fn due_catch_up_tasks(
     let steps: CatchUpTasks =
         owing().filter(is_beside).map(|it| ((wave, it.step), it.deferred.clone())).collect();
     let acts = steps.keys().any(|&(_, place)| has_effect(step_at(place)));
-    let gates = stale_gates(run, wave, first, &left, at);
+    let gates = lag_gates_to_repeat(run, wave, first, &left, at);
     Some(if acts && !gates.is_empty() { gates } else { steps })
 }
 
 /// Returns the gates on lag before a step that the services left behind passed too long ago.
-fn stale_gates(
+fn lag_gates_to_repeat(
     run: &PlanRun,
     wave: u16,
     place: u16,
@@ -103,7 +103,7 @@ fn stale_gates(
 
 impl State {
     /// Begins steps for the services left behind. Returns `false` if the run is paused.
-    pub(super) fn begin_catch_up(
+    pub(super) fn start_deferred_tasks(
         &mut self,
         work: &mut ApplyContext<'_>,
         run: &mut PlanRun,

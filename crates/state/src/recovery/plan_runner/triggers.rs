@@ -172,7 +172,8 @@ impl State {
             let is_down = self.index.regions.is_down(region);
             let is_paused =
                 || is_held || data.pauses.contains_key(&PausedPart::Region(region.clone()));
-            let is_confirmed = || !self.needs_witnesses(region) || self.others_see_down(region);
+            let is_confirmed =
+                || !self.needs_outage_confirmation(region) || self.others_see_down(region);
             let changes = match data.fired.contains(name) {
                 true => !is_down,
                 false => is_down && !is_paused() && !self.must_wait(name, region) && is_confirmed(),

@@ -19,7 +19,7 @@ impl State {
     /// Returns `true` if other regions must confirm that this one is down.
     ///
     /// A region's own group inherits the setting, but no other region observes its services.
-    pub(super) fn needs_witnesses(&self, region: &RegionName) -> bool {
+    pub(super) fn needs_outage_confirmation(&self, region: &RegionName) -> bool {
         let is_own_group = self.data.logic_version >= THIRD_REGION_DEFAULTS
             && self.data.group.is_regional()
             && self.data.agents.values().all(|one| one.agent.region == *region);

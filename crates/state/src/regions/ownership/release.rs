@@ -190,7 +190,8 @@ impl State {
             let problem = format!("run {} of plan {} is under way", run.id, run.plan);
             return refused(problem, format!("wait for its end: holdfast plan status {}", run.id));
         }
-        if let Some(it) = self.data.evacuations.keys().find_map(|it| service.evacuation_record(it))
+        if let Some(it) =
+            self.data.evacuations.keys().find_map(|it| service.evacuation_drain_intent(it))
         {
             let next_step = format!("end that first: {}", it.owner.end_command(id));
             return refused(format!("{} steers service {id}", it.owner), next_step);

@@ -144,7 +144,7 @@ impl State {
         match change {
             _ if is_failing => false,
             TrafficChange::Leave(scopes) => {
-                scopes.iter().all(|scope| self.is_healthy_source(service, scope))
+                scopes.iter().all(|scope| self.is_scope_healthy(service, scope))
             }
             TrafficChange::GoTo(pool) => served.iter().any(|one| one.pool != *pool),
             TrafficChange::Return => true,
@@ -152,7 +152,7 @@ impl State {
     }
 
     /// Returns `true` if an endpoint is up, or a pool has enough that are. An empty pool cannot fail.
-    fn is_healthy_source(&self, service: &ServiceState, scope: &Scope) -> bool {
+    fn is_scope_healthy(&self, service: &ServiceState, scope: &Scope) -> bool {
         match scope {
             Scope::Endpoint(name) => self.is_known_up(service, name),
             Scope::Pool(name) => service.pool_named(name).is_none_or(|pool| {

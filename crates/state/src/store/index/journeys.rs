@@ -46,7 +46,7 @@ impl JourneyIndex {
         before: Option<&ResourceState>,
         after: Option<&ResourceState>,
     ) {
-        if let Some(name) = measured_journey(before)
+        if let Some(name) = journey_measured_by_slo(before)
             && let Some(slos) = self.slos.get_mut(name)
         {
             slos.remove(&key.name);
@@ -54,7 +54,7 @@ impl JourneyIndex {
                 self.slos.remove(name);
             }
         }
-        if let Some(name) = measured_journey(after) {
+        if let Some(name) = journey_measured_by_slo(after) {
             self.slos.entry(name.clone()).or_default().insert(key.name.clone());
         }
         for id in journey(before).into_iter().flat_map(|journey| &journey.services) {
@@ -77,7 +77,7 @@ impl JourneyIndex {
     }
 }
 
-fn measured_journey(state: Option<&ResourceState>) -> Option<&ResourceName> {
+fn journey_measured_by_slo(state: Option<&ResourceState>) -> Option<&ResourceName> {
     match &state?.spec {
         ResourceSpec::Slo(slo) => slo.journey.as_ref(),
         _ => None,

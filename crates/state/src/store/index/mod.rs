@@ -35,7 +35,7 @@ pub(crate) use alerts::weight;
 pub(crate) use journeys::JourneyIndex;
 pub(crate) use regions::RegionIndex;
 pub(crate) use services::{endpoint_name_delta, have_same_names, names_of_service};
-pub(crate) use store::{Guarded, indexed, indexed_fork};
+pub(crate) use store::{Guarded, complete_forked_index, indexed};
 
 use alloc::collections::BTreeSet;
 use alloc::sync::Arc;

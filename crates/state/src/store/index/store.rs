@@ -66,7 +66,10 @@ pub(crate) fn indexed(snapshot: Snapshot) -> (Guarded<Snapshot>, Guarded<Index>)
 }
 
 /// Guards a snapshot, and completes the result of [`Index::fork`].
-pub(crate) fn indexed_fork(snapshot: Snapshot, fork: Index) -> (Guarded<Snapshot>, Guarded<Index>) {
+pub(crate) fn complete_forked_index(
+    snapshot: Snapshot,
+    fork: Index,
+) -> (Guarded<Snapshot>, Guarded<Index>) {
     let index = Index::with_remaining_indexes(fork, &snapshot);
     (Guarded(snapshot), Guarded(index))
 }

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use holdfast_types::spec::{NameServer, Zone};
 use holdfast_wire::Convert as _;
-use holdfast_wire::ca::{OPERATOR_PREFIX, operator_name};
+use holdfast_wire::ca::{OPERATOR_PREFIX, host_operator_name};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::client::{Client, rpc};
@@ -39,7 +39,7 @@ pub(super) async fn warnings(client: &Client, member: &pb::Member) -> Vec<String
     client.begin_again();
     if member.voter && has_operators(client).await {
         let name = &member.name;
-        let operator = operator_name(name);
+        let operator = host_operator_name(name);
         all.push(format!(
             "the host of {name} still has the admin certificate {operator}; revoke it: \
              holdfast ca revoke --name user:{operator} --reason TEXT"

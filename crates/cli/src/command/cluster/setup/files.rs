@@ -4,7 +4,7 @@ use std::fs::File;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 
-use holdfast_wire::ca::{Authority, CertificateRole, Subject, operator_name};
+use holdfast_wire::ca::{Authority, CertificateRole, Subject, host_operator_name};
 use toml::{Table, Value};
 
 use super::host::{Host, addresses_overlap};
@@ -164,7 +164,7 @@ impl<'a> Files<'a> {
             Some(authority) => {
                 let subject = Subject {
                     role: CertificateRole::User,
-                    name: operator_name(&host.name),
+                    name: host_operator_name(&host.name),
                     groups: vec![ADMINS.to_owned()],
                     dns_names: Vec::new(),
                     addresses: Vec::new(),

@@ -12,7 +12,7 @@ use holdfast_state::access::rbac::Ask;
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_state::{Actor, ActorKind, State};
 use holdfast_types::spec::Zone;
-use holdfast_wire::ca::operator_name;
+use holdfast_wire::ca::host_operator_name;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::CertificateFacts;
 use toml::Table;
@@ -183,7 +183,7 @@ fn check_authority(state: &State, keys: &ClusterKeys) -> Result<(), Failure> {
 
 /// Errors: the backup's bindings would not let this host's operator add the other hosts.
 fn check_permissions(state: &State, host: &Host) -> Result<(), Failure> {
-    let operator = Actor::new(ActorKind::Person, operator_name(&host.name));
+    let operator = Actor::new(ActorKind::Person, host_operator_name(&host.name));
     let operator = Actor { groups: vec![ADMINS.to_owned()], ..operator };
     let view = State::restore(state.snapshot().clone()).view();
     let allowed = view.rights.check(&operator, &Ask::new(Verb::Administer, "cluster", "members"));
