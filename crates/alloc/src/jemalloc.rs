@@ -18,15 +18,15 @@ const OPTIONS: &CStr = c"narenas:2,dirty_decay_ms:500,muzzy_decay_ms:0,tcache_ma
       thp:never,max_background_threads:1";
 
 #[repr(transparent)]
-struct StaticText(*const std::ffi::c_char);
+struct StaticCString(*const std::ffi::c_char);
 
 // SAFETY: it points to a literal, which never changes.
-unsafe impl Sync for StaticText {}
+unsafe impl Sync for StaticCString {}
 
 // SAFETY: jemalloc declares this weak symbol as `const char *`, for programs to define.
 #[used]
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static MALLOC_CONF: StaticText = StaticText(OPTIONS.as_ptr());
+static MALLOC_CONF: StaticCString = StaticCString(OPTIONS.as_ptr());
 
 /// Starts the thread that purges freed pages. It is not in [`OPTIONS`], since short commands need none.
 pub(super) fn start_background_thread() -> io::Result<()> {

@@ -54,7 +54,7 @@ fn key_of(proto: Option<pb::ResourceKey>) -> Result<ResourceKey, Refusal> {
     ResourceKey::from_proto(proto).map_err(inside("key"))
 }
 
-fn switch_command(body: &pb::SetSwitchesRequest) -> Result<Command, Refusal> {
+fn build_set_switches_command(body: &pb::SetSwitchesRequest) -> Result<Command, Refusal> {
     let on = body.on.iter().map(|name| named("on", name)).collect::<Result<_, _>>()?;
     let off = body.off.iter().map(|name| named("off", name)).collect::<Result<_, _>>()?;
     Ok(Command::SetSwitches { on, off, reason: body.reason.clone() })
@@ -129,7 +129,7 @@ impl Declarations {
     ) -> Result<Resource, Refusal> {
         let resource = self.taking_place(declared(call.body.resource.clone())?)?;
         let resource = self.with_sealed_secrets(resource, call.session.is_some())?;
-        let resource = lints::admit_resource(&self.0, resource)?;
+        let resource = lints::enforce_resource_lints(&self.0, resource)?;
         let id = &call.body.request_id;
         validating_hooks::validate(&self.0, call, id, ProposedChange::Resource(&resource)).await?;
         Ok(resource)
@@ -371,7 +371,7 @@ impl ResourceService for Declarations {
         let key = key_of(call.body.key.clone());
         let warnings = key
             .as_ref()
-            .map(|key| provider_warnings::for_deleted_resource(&self.0.latest(), key))
+            .map(|key| provider_warnings::resource_deletion_warnings(&self.0.latest(), key))
             .unwrap_or_default();
         let command = key.map(|key| Command::DeleteResource { key, if_revision });
         let index = self.0.change(&call, &call.body.request_id, command).await?.index;
@@ -385,7 +385,7 @@ impl ResourceService for Declarations {
         request: Request<pb::SetSwitchesRequest>,
     ) -> Result<Response<pb::SetSwitchesResponse>, Status> {
         let call = self.0.call(request)?;
-        let command = switch_command(&call.body);
+        let command = build_set_switches_command(&call.body);
         let index = self.0.change(&call, &call.body.request_id, command).await?.index;
         Ok(self.0.with_drift(index, pb::SetSwitchesResponse { index }, true).await)
     }

@@ -179,7 +179,7 @@ pub async fn serve(
     let service = ServiceBuilder::new()
         .layer(InterceptorLayer::new(gate))
         .layer(TokenExpiryLayer(auth.clone()))
-        .layer(empty_agent::EmptyAgentLayer(Arc::clone(&agreement)))
+        .layer(empty_agent::RequireDataLayer(Arc::clone(&agreement)))
         .layer(RoutingLayer::new(&context, config.guests.clone()))
         .layer(access)
         .layer(StalenessLayer(Arc::clone(&agreement)))

@@ -26,7 +26,7 @@ use tonic::{Code, Status, Streaming};
 
 use self::dnssec_keys::parent_faults;
 use crate::failover::registry::{Registry, inside};
-use crate::resources::lints::admit_zone;
+use crate::resources::lints::enforce_zone_lints;
 use crate::resources::validating_hooks::{self, ProposedChange};
 use crate::server::caller::Call;
 use crate::server::context::Changed;
@@ -90,7 +90,9 @@ impl Registry {
         let with_id = |refusal: Refusal| refusal.with("request_id", &id);
         let version = self.0.latest().answers.logic_version;
         let zone = call.body.zone.take();
-        let zone = at_length(|| declared(zone, version).and_then(|zone| admit_zone(&self.0, zone)));
+        let zone = at_length(|| {
+            declared(zone, version).and_then(|zone| enforce_zone_lints(&self.0, zone))
+        });
         let zone = zone.map_err(with_id)?;
         validating_hooks::validate(&self.0, &call, &id, ProposedChange::Zone(&zone))
             .await

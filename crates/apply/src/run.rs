@@ -66,7 +66,7 @@ pub async fn apply(
             Box::pin(add_warnings(client, documents, &mut report, true)).await;
         }
         if strict {
-            refuse_warnings(&mut report);
+            fail_report_on_warnings(&mut report);
         }
         if dry_run {
             return Ok(report);
@@ -84,7 +84,7 @@ pub async fn apply(
         registry: options.registry,
         progress: &progress,
     };
-    let mut report = Box::pin(run_pass(client, documents, &surplus, pass)).await;
+    let mut report = Box::pin(send_and_prune(client, documents, &surplus, pass)).await;
     Box::pin(add_warnings(client, documents, &mut report, dry_run)).await;
     Ok(report)
 }
@@ -110,7 +110,7 @@ pub async fn would_change(client: &Client, document: &Manifest) -> Result<bool, 
 }
 
 /// Sends the documents, and deletes the surplus if all were accepted.
-pub(crate) async fn run_pass(
+pub(crate) async fn send_and_prune(
     client: &Client,
     documents: &[Manifest],
     surplus: &Surplus,
@@ -145,7 +145,7 @@ async fn add_warnings(client: &Client, documents: &[Manifest], report: &mut Repo
     report.documents = applied.into_iter().map(|one| Some(Ok(one))).collect();
 }
 
-fn refuse_warnings(report: &mut Report) {
+fn fail_report_on_warnings(report: &mut Report) {
     let applied = report.applied();
     fail_results_with_warnings(&mut report.documents, |one| warnings_of(one, &applied));
     fail_results_with_warnings(&mut report.deletions, Vec::clone);

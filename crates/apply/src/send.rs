@@ -10,7 +10,7 @@ use holdfast_client::Client;
 use holdfast_client::failure::Failure;
 use holdfast_client::stubs::{registry, resources};
 use holdfast_manifest::Manifest;
-use holdfast_manifest::key_names::manifest_path;
+use holdfast_manifest::key_names::manifest_field_path;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_state::log::command::RefusalCause;
 use holdfast_types::spec::{Service, Zone};
@@ -404,7 +404,7 @@ async fn service(
         }
     });
     let with_manifest_key =
-        |failure: Failure| failure.rename_field(|field| manifest_path(service, field));
+        |failure: Failure| failure.rename_field(|field| manifest_field_path(service, field));
     let response = answer.await.map_err(with_manifest_key)?.value;
     Ok(service_result(client, service, response))
 }

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use crate::order::references;
 use crate::prune::Surplus;
-use crate::run::run_pass;
+use crate::run::send_and_prune;
 use crate::send::{self, Pass};
 use crate::{Options, Report, Sent};
 
@@ -101,7 +101,7 @@ pub(crate) async fn validate(
             registry: options.registry,
             progress,
         };
-        let mut report = run_pass(&agent, documents, surplus, pass).await;
+        let mut report = send_and_prune(&agent, documents, surplus, pass).await;
         if restarts < MAX_RESTARTS && report.failures().any(is_session_expired) {
             restarts += 1;
             continue;
@@ -117,8 +117,8 @@ pub(crate) async fn validate(
             if is_silent {
                 report = explained.unwrap_or(report);
             }
-            mark_unwritten(&mut report.documents);
-            mark_unwritten(&mut report.deletions);
+            mark_failures_unwritten(&mut report.documents);
+            mark_failures_unwritten(&mut report.deletions);
             return report;
         }
         if !is_silent {
@@ -129,7 +129,7 @@ pub(crate) async fn validate(
 }
 
 /// A dry run without a response has changed nothing either.
-fn mark_unwritten<T>(results: &mut [Sent<T>]) {
+fn mark_failures_unwritten<T>(results: &mut [Sent<T>]) {
     for failure in results.iter_mut().flatten().filter_map(|result| result.as_mut().err()) {
         *failure = failure.clone().open(false);
     }

@@ -69,7 +69,7 @@ pub fn warnings_of(one: &Applied, run: &[Applied]) -> Vec<String> {
 /// Warns of a missing TSIG key, with a command that reaches the zone's group.
 pub(crate) fn missing_key(client: &Client, zone: &Zone, key: &pb::MissingKey) -> String {
     let group = client.told().group.get().map(String::as_str);
-    crate::lints::missing_key_warning_in_group(group, &zone.name, key)
+    crate::lints::missing_tsig_key_warning(group, &zone.name, key)
 }
 
 /// Pairs a response's message with the warnings in its metadata.

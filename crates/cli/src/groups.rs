@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use holdfast_client::GroupHints;
 
-pub(crate) use self::hints::GroupAdvice;
+pub(crate) use self::hints::GroupFlagHint;
 use self::reach::{Reach, is_of, reach_of};
 use self::scope::Scope;
 use crate::cli::{Cli, Command};

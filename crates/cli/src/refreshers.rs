@@ -15,7 +15,7 @@ use crate::output::note;
 /// The list of members that the agent of an `init` or `join` host keeps, relative to its context.
 const LOCAL_MEMBERS: &str = "tls/members";
 
-static RUNNING_REFRESHERS: Mutex<BTreeMap<Configuration, Refresher>> = Mutex::new(BTreeMap::new());
+static RUNNING_REFRESHERS: Mutex<BTreeMap<RefresherKey, Refresher>> = Mutex::new(BTreeMap::new());
 
 /// What the addresses in `--endpoint` mean. Those of a context are always seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(crate) enum EndpointMode {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Configuration {
+struct RefresherKey {
     file: Option<PathBuf>,
     endpoints: Vec<String>,
     discovers: bool,
@@ -39,7 +39,7 @@ pub(crate) fn attach(client: Client, options: &Options, endpoints: EndpointMode)
     let discovers = context.is_some() || endpoints == EndpointMode::Seeds;
     let mut files = [&context, &options.cert, &options.ca].into_iter().flatten();
     let file = files.find(|file| file.is_file()).cloned().or_else(|| context_path(options));
-    let key = Configuration { file, endpoints: client.members(), discovers };
+    let key = RefresherKey { file, endpoints: client.members(), discovers };
     let mut running = RUNNING_REFRESHERS.lock();
     let refresher = running.entry(key).or_insert_with_key(|key| {
         let listed = context

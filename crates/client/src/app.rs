@@ -33,7 +33,7 @@ pub(crate) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The mean pause after a refusal, such as that of an expired token.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(5);
 
-type Task = Box<dyn FnOnce(Client) -> LocalBoxFuture<'static, ()> + Send>;
+type BackgroundTask = Box<dyn FnOnce(Client) -> LocalBoxFuture<'static, ()> + Send>;
 
 /// A connection to a cluster. Clones share it.
 ///
@@ -41,7 +41,7 @@ type Task = Box<dyn FnOnce(Client) -> LocalBoxFuture<'static, ()> + Send>;
 /// certificate. Problems in the background are logged with `tracing`.
 #[derive(Debug, Clone)]
 pub struct Holdfast {
-    tasks: UnboundedSender<Task>,
+    tasks: UnboundedSender<BackgroundTask>,
 }
 
 impl Holdfast {
@@ -75,7 +75,7 @@ impl Holdfast {
     ) -> Result<(), Failure> {
         let service = ServiceId::new(service).map_err(|error| Failure::usage(error.to_string()))?;
         let about = Some(format!("service/{service}"));
-        let task: Task =
+        let task: BackgroundTask =
             Box::new(|client| async move { task(client.about(about)).await }.boxed_local());
         self.tasks.send(task).map_err(stopped)
     }
@@ -84,7 +84,7 @@ impl Holdfast {
 /// Serves the queue until the last handle is dropped.
 fn run_tasks(
     config: &Config,
-    mut queue: UnboundedReceiver<Task>,
+    mut queue: UnboundedReceiver<BackgroundTask>,
     started: &SyncSender<Result<(), Failure>>,
 ) -> Result<(), Failure> {
     let connection = config.connection()?;

@@ -73,7 +73,7 @@ impl ReloadingCertificate {
 
     /// Has a connection closed when the files change. Agents count even an idle one as a use of the
     /// old certificate, which keeps its alert firing and blocks a CA rotation.
-    pub(crate) fn close_on_change(&self, line: &Arc<Mutex<Line>>) {
+    pub(crate) fn close_connection_on_change(&self, line: &Arc<Mutex<Line>>) {
         let mut lines = self.lines.lock();
         lines.retain(|line| line.strong_count() > 0);
         lines.push(Arc::downgrade(line));
@@ -94,7 +94,7 @@ impl ReloadingCertificate {
     }
 
     /// Whether the CA file is that of the CA's own directory, where it records a rotation's step.
-    pub(crate) fn is_beside_ca_key(&self) -> bool {
+    pub(crate) fn is_in_ca_directory(&self) -> bool {
         let mut files = self.files.ca.iter().filter_map(|file| fs::canonicalize(file).ok());
         files.any(|file| file.with_file_name("ca.key").exists())
     }
@@ -126,7 +126,7 @@ impl ReloadingCertificate {
         }
         texts.check(crate::now()).map_err(unusable)?;
         let configured = read(file);
-        let name = replacement_name(&configured);
+        let name = renewed_document_name(&configured);
         // An agent or another program may share the CA file, and must not inherit this trust.
         let is_protected =
             part == Part::Authorities || pem::holds_key(&configured) || !has_write_permission(file);
@@ -148,7 +148,7 @@ impl PemContents {
     fn read(files: &TlsFiles, store: &Store) -> Self {
         let current = |file: &Path| {
             let configured = read(file);
-            store.read(&replacement_name(&configured)).unwrap_or(configured)
+            store.read(&renewed_document_name(&configured)).unwrap_or(configured)
         };
         let ca = files.ca.iter().map(|file| current(file) + "\n").collect();
         Self { cert: current(&files.cert), key: read(&files.key), ca }
@@ -169,7 +169,7 @@ pub fn load(files: &TlsFiles, store: &Store, now: Timestamp) -> Result<TlsMateri
     TlsMaterial::load(files, now)
 }
 
-fn replacement_name(configured: &str) -> String {
+fn renewed_document_name(configured: &str) -> String {
     document_name("renewed", configured)
 }
 

@@ -402,7 +402,8 @@ impl Client {
             if asked.len() < MAX_CONCURRENT_ATTEMPTS
                 && let Some(address) = untried.pop_front()
             {
-                let limit = self.attempt_limit(self.agents_sharing_deadline(&address, &untried));
+                let limit =
+                    self.attempt_limit(self.count_agents_sharing_deadline(&address, &untried));
                 asked.push(self.ask_one(self.member(&address)?, limit, attempt));
             }
             let may_begin = !untried.is_empty() && asked.len() < MAX_CONCURRENT_ATTEMPTS;

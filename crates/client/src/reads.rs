@@ -103,7 +103,7 @@ pub fn resource(entry: &pb::ResourceEntry) -> Result<Resource, Failure> {
 /// All declarations of a kind, each with its revision.
 ///
 /// In a list of all groups, a region leaves out what it has inherited.
-pub async fn list_own_resources(
+pub async fn list_group_owned_resources(
     client: &mut Client,
     kind: ResourceKind,
     stale: bool,

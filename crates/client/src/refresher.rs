@@ -51,7 +51,7 @@ pub struct Settings {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Progress {
+enum RefreshProgress {
     FoundChange,
     FinishedRound,
 }
@@ -60,7 +60,7 @@ enum Progress {
 #[derive(Debug)]
 pub struct Refresher {
     pub(crate) roster: Arc<SharedRoster>,
-    progress: Receiver<Progress>,
+    progress: Receiver<RefreshProgress>,
 }
 
 impl Refresher {
@@ -82,7 +82,8 @@ impl Refresher {
             Security::Bearer(_) | Security::Plaintext => None,
         };
         if discovery.is_some() || renewal.is_some() {
-            let worker = Worker { discovery, renewal, settings, roster: Arc::clone(&roster) };
+            let worker =
+                RefreshWorker { discovery, renewal, settings, roster: Arc::clone(&roster) };
             worker.spawn(connection.clone(), sender);
         }
         Self { roster, progress }
@@ -94,7 +95,7 @@ impl Refresher {
             return;
         }
         let mut limit = EXIT_WAIT;
-        while self.progress.recv_timeout(limit) == Ok(Progress::FoundChange) {
+        while self.progress.recv_timeout(limit) == Ok(RefreshProgress::FoundChange) {
             limit = EXIT_WAIT_FOR_CHANGE;
         }
     }
@@ -112,26 +113,26 @@ struct Round {
     client: Client,
     /// Whether the process may be a short command, which must stay fast and quiet.
     is_first: bool,
-    progress: SyncSender<Progress>,
+    progress: SyncSender<RefreshProgress>,
 }
 
 impl Round {
     /// Asks a command that has finished to wait for the rest of the round.
     fn signal_change(&self) {
         // A full channel means that the first round is over.
-        let _ = self.progress.try_send(Progress::FoundChange);
+        let _ = self.progress.try_send(RefreshProgress::FoundChange);
     }
 }
 
-struct Worker {
+struct RefreshWorker {
     discovery: Option<Discovery>,
     renewal: Option<Renewal>,
     settings: Settings,
     roster: Arc<SharedRoster>,
 }
 
-impl Worker {
-    fn spawn(self, connection: Connection, progress: SyncSender<Progress>) {
+impl RefreshWorker {
+    fn spawn(self, connection: Connection, progress: SyncSender<RefreshProgress>) {
         let report = self.settings.report;
         let warn = move |error: std::io::Error| {
             report(&format!("warning: cannot discover members or renew the certificate: {error}"));
@@ -146,11 +147,11 @@ impl Worker {
         }
     }
 
-    async fn run(mut self, connection: Connection, progress: SyncSender<Progress>) {
+    async fn run(mut self, connection: Connection, progress: SyncSender<RefreshProgress>) {
         let has_token = matches!(connection.security, Security::Bearer(_));
         // The program's own client reports an unusable address.
         let Ok(client) = Client::new(connection, RequestId(0), TIMEOUT) else { return };
-        let client = client.for_background_refresh(Arc::clone(&self.roster));
+        let client = client.clone_for_background_refresh(Arc::clone(&self.roster));
         let mut round = Round { client, is_first: true, progress };
         let mut was_stored = true;
         let mut failures = 0;
@@ -168,7 +169,7 @@ impl Worker {
             }
             let is_denied = outcome.is_err_and(|it| it.exit() == Exit::Denied);
             if let Err(TrySendError::Disconnected(_)) =
-                round.progress.try_send(Progress::FinishedRound)
+                round.progress.try_send(RefreshProgress::FinishedRound)
             {
                 return;
             }

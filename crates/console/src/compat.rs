@@ -32,9 +32,11 @@ pub struct SignInConfig {
 }
 
 /// A host that shares nothing with others, so the console's own record of sign-outs is complete.
-struct SingleHost<F>(F);
+struct StandaloneSessionHost<F>(F);
 
-impl<F: Fn(&Actor) -> Result<MetadataMap, String> + Send + Sync> SessionHost for SingleHost<F> {
+impl<F: Fn(&Actor) -> Result<MetadataMap, String> + Send + Sync> SessionHost
+    for StandaloneSessionHost<F>
+{
     fn now(&self) -> Timestamp {
         SystemClock.now()
     }
@@ -70,6 +72,6 @@ impl SharedConsole {
         let issuer = IssuerConfig { provider: challenge, claims, ..IssuerConfig::default() };
         let issuers = vec![ConsoleIssuer { issuer: Issuer::new(issuer, provider), client }];
         let config = SharedConsoleConfig { url, issuers, session_lifetime };
-        Self::with_host(config, pages, Arc::new(SingleHost(act_as)))
+        Self::with_host(config, pages, Arc::new(StandaloneSessionHost(act_as)))
     }
 }

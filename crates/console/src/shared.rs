@@ -180,6 +180,6 @@ fn cookie(name: &str, value: &str, lifetime: Duration) -> String {
     format!("{name}={value}; Max-Age={seconds}; Path=/; Secure; HttpOnly; SameSite=Lax")
 }
 
-fn set_cookies(values: Vec<String>) -> impl IntoResponseParts {
+fn set_cookie_headers(values: Vec<String>) -> impl IntoResponseParts {
     AppendHeaders(values.into_iter().map(|value| (SET_COOKIE, value)))
 }

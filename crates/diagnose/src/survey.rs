@@ -168,7 +168,8 @@ pub async fn leader_view(client: &Client) -> Result<pb::GetClusterResponse, Fail
     let mut first = fetch_cluster(client, false).await?.value;
     if !first.quorum {
         // It may be cut off or left behind, and the others go on.
-        first = most_authoritative_view(first, collect_views(client, &client.members()).await);
+        first =
+            most_authoritative_view(first, fetch_cluster_views(client, &client.members()).await);
     }
     Ok(fetch_leader_view(client, first).await)
 }
@@ -191,7 +192,7 @@ async fn fetch_leader_view(
 }
 
 /// Returns the views of those agents that respond.
-async fn collect_views(client: &Client, addresses: &[String]) -> Vec<pb::GetClusterResponse> {
+async fn fetch_cluster_views(client: &Client, addresses: &[String]) -> Vec<pb::GetClusterResponse> {
     let asked = addresses.iter().map(|address| async move {
         let member = client.only(address, MEMBER_TIMEOUT).ok()?;
         Some(fetch_cluster(&member, false).await.ok()?.value)
@@ -251,7 +252,7 @@ pub async fn survey(client: &Client, with_state_hash: bool) -> Result<Survey, Fa
         let in_region: Vec<String> = in_region.map(|member| member.api_address).collect();
         cluster = fetch_leader_view(
             client,
-            most_authoritative_view(cluster, collect_views(client, &in_region).await),
+            most_authoritative_view(cluster, fetch_cluster_views(client, &in_region).await),
         )
         .await;
     }
@@ -259,12 +260,12 @@ pub async fn survey(client: &Client, with_state_hash: bool) -> Result<Survey, Fa
         // The addressed agents may be cut off, while the members that they know go on.
         let known = cluster.members.iter().take(MAX_MEMBERS);
         let known: Vec<String> = known.map(|member| member.api_address.clone()).collect();
-        let others = collect_views(client, &known).await;
+        let others = fetch_cluster_views(client, &known).await;
         cluster = fetch_leader_view(client, most_authoritative_view(cluster, others)).await;
     }
     if cluster.members.is_empty() {
         // A group that stopped as it started knows none: whoever answers is one.
-        let response = collect_views(client, &client.members()).await;
+        let response = fetch_cluster_views(client, &client.members()).await;
         cluster.members = response.into_iter().filter_map(member_from_response).collect();
     }
     let asked = cluster

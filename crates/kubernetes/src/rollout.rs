@@ -28,7 +28,7 @@ use crate::watcher::PATIENCE;
 /// Time between two passes.
 const INTERVAL: Duration = Duration::from_millis(500);
 
-enum Progress {
+enum RolloutProgress {
     Restarted,
     Waiting(String),
     Reconfiguring,
@@ -46,17 +46,17 @@ pub(crate) async fn run(options: &RolloutOptions) -> Result<()> {
     loop {
         let outcome = timeout(PATIENCE, pass(&sets, &pods, &options.statefulset)).await;
         let outcome = outcome.context("the API server does not respond").and_then(|it| it);
-        match outcome.unwrap_or_else(|error| Progress::Waiting(format!("{error:#}"))) {
-            Progress::Done => {
+        match outcome.unwrap_or_else(|error| RolloutProgress::Waiting(format!("{error:#}"))) {
+            RolloutProgress::Done => {
                 tracing::info!("all agents are up to date and ready");
                 return Ok(());
             }
-            Progress::Restarted => last_restart = Instant::now(),
-            Progress::Waiting(reason) if reason != obstacle => {
+            RolloutProgress::Restarted => last_restart = Instant::now(),
+            RolloutProgress::Waiting(reason) if reason != obstacle => {
                 tracing::info!("waiting: {reason}");
                 obstacle = reason;
             }
-            Progress::Waiting(_) | Progress::Reconfiguring => {}
+            RolloutProgress::Waiting(_) | RolloutProgress::Reconfiguring => {}
         }
         if last_restart.elapsed() >= options.wait {
             hold(&sets, &options.statefulset).await;
@@ -78,13 +78,13 @@ async fn hold(sets: &Api<StatefulSet>, name: &str) {
 }
 
 /// Reads the StatefulSet and its pods, and takes at most one step.
-async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<Progress> {
+async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<RolloutProgress> {
     let set = sets.get(name).await.with_context(|| format!("cannot read StatefulSet {name}"))?;
     let (Some(spec), Some(status)) = (&set.spec, &set.status) else {
         bail!("StatefulSet {name} has no status");
     };
     if status.observed_generation != set.metadata.generation {
-        return Ok(Progress::Reconfiguring);
+        return Ok(RolloutProgress::Reconfiguring);
     }
     let revision = status.update_revision.as_ref().context("the StatefulSet has no revision")?;
     let min_ready = spec.min_ready_seconds.unwrap_or(0);
@@ -101,7 +101,7 @@ async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<Pr
     if let Some(strategy) = strategy
         && strategy.apply(sets, &set).await.context("cannot set the update strategy")?
     {
-        return Ok(Progress::Reconfiguring);
+        return Ok(RolloutProgress::Reconfiguring);
     }
     Ok(match step {
         Step::Restart(agent) => {
@@ -109,17 +109,17 @@ async fn pass(sets: &Api<StatefulSet>, pods: &Api<Pod>, name: &str) -> Result<Pr
                 .await
                 .with_context(|| format!("cannot restart {}", agent.name))?;
             tracing::info!("restarting {}", agent.name);
-            Progress::Restarted
+            RolloutProgress::Restarted
         }
         Step::Wait => {
             let problems: Vec<String> = agents.iter().filter_map(Agent::problem).collect();
-            Progress::Waiting(problems.join(", "))
+            RolloutProgress::Waiting(problems.join(", "))
         }
         // Until the controller records the revision, it would recreate a pod from the old one.
         Step::Finish if status.current_revision != status.update_revision => {
-            Progress::Reconfiguring
+            RolloutProgress::Reconfiguring
         }
-        Step::Finish => Progress::Done,
+        Step::Finish => RolloutProgress::Done,
     })
 }
 

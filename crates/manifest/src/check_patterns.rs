@@ -92,12 +92,14 @@ pub fn without_patterns(check: &Check) -> Check {
 }
 
 /// Refuses the checks of a batch if all their patterns together cost too much.
-pub fn check_batch_cost<'a>(checks: impl IntoIterator<Item = &'a Check>) -> Result<(), SpecError> {
+pub fn check_batch_regex_cost<'a>(
+    checks: impl IntoIterator<Item = &'a Check>,
+) -> Result<(), SpecError> {
     check_total_cost(checks.into_iter().flat_map(regex_patterns).map(pattern_cost))
 }
 
 /// Refuses the checks of one service if their large patterns together cost too much.
-pub fn check_service_cost(checks: &[Check]) -> Result<(), SpecError> {
+pub fn check_service_regex_cost(checks: &[Check]) -> Result<(), SpecError> {
     check_total_cost(
         checks.iter().flat_map(regex_patterns).map(pattern_cost).filter(|cost| *cost > LARGE_COST),
     )
@@ -124,7 +126,7 @@ fn pattern_cost(pattern: &str) -> u64 {
     let Some(ast) = parse(pattern).or_else(|| parse(&fill_placeholders(pattern))) else {
         return text_cost;
     };
-    let mut estimate = SizeEstimator::default();
+    let mut estimate = RegexSizeEstimator::default();
     let size = estimate.size(&ast);
     let folding = if estimate.ignores_case { estimate.wide_classes * FOLDING_COST } else { 0 };
     text_cost.max(BASE_COST + size + folding)
@@ -146,13 +148,13 @@ fn fill_placeholders(pattern: &str) -> String {
 
 /// Walks a pattern. The parser limits its depth.
 #[derive(Default)]
-struct SizeEstimator {
+struct RegexSizeEstimator {
     ignores_case: bool,
     /// Classes that may span all of Unicode. Each is folded once, however often it repeats.
     wide_classes: u64,
 }
 
-impl SizeEstimator {
+impl RegexSizeEstimator {
     fn size(&mut self, ast: &Ast) -> u64 {
         match ast {
             Ast::Empty(_) | Ast::Literal(_) | Ast::Assertion(_) => 1,
@@ -283,11 +285,11 @@ mod tests {
     #[test]
     fn a_batch_counts_all_patterns_and_a_service_only_large_ones() {
         let small = vec![check(r"type: http, expect: { body_matches: '\w{20}' }"); 100];
-        assert!(check_batch_cost(&small[..99]).is_ok());
-        assert!(check_batch_cost(&small).is_err());
-        assert!(check_service_cost(&small).is_ok());
+        assert!(check_batch_regex_cost(&small[..99]).is_ok());
+        assert!(check_batch_regex_cost(&small).is_err());
+        assert!(check_service_regex_cost(&small).is_ok());
         let large = vec![check(r"type: http, expect: { body_matches: '\w{256}' }"); 8];
-        assert!(check_service_cost(&large[..7]).is_ok());
-        assert!(check_service_cost(&large).is_err());
+        assert!(check_service_regex_cost(&large[..7]).is_ok());
+        assert!(check_service_regex_cost(&large).is_err());
     }
 }

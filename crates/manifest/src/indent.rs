@@ -25,7 +25,7 @@ pub(super) fn misplaced(text: &str, message: &str) -> Option<(Position, String)>
 }
 
 /// Like [`misplaced`], for a syntax error in a known line.
-pub(super) fn find_misplaced_at_line(text: &str, line: u64) -> Option<(Position, String)> {
+pub(super) fn find_indent_error_at_line(text: &str, line: u64) -> Option<(Position, String)> {
     between(text, line).filter(|_| !parse_errors::has_odd_line(text))
 }
 

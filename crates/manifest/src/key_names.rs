@@ -3,13 +3,13 @@
 use holdfast_types::spec::{BodyExpectation, CheckKind, HttpCheck, Service, SpecError};
 
 /// Returns the manifest's path for a field such as `checks[web].expect_body`, if it differs.
-pub fn manifest_path(service: &Service, field: &str) -> Option<String> {
+pub fn manifest_field_path(service: &Service, field: &str) -> Option<String> {
     let (parent, name) = field.rsplit_once("].expect_")?;
     let parent = format!("{parent}]");
     let key = match name {
         "status" | "rcode" | "data" => name,
         "body.pointer" => "body_pointer.pointer",
-        "body" => match find_request(service, &parent)?.expect_body.as_ref()? {
+        "body" => match find_http_check(service, &parent)?.expect_body.as_ref()? {
             BodyExpectation::Contains(_) => "body_contains",
             BodyExpectation::Matches(_) => "body_matches",
             BodyExpectation::Pointer { .. } => "body_pointer",
@@ -21,12 +21,12 @@ pub fn manifest_path(service: &Service, field: &str) -> Option<String> {
 
 /// Returns the error with its field named as in a manifest.
 pub fn with_manifest_path(service: &Service, error: SpecError) -> SpecError {
-    let field = manifest_path(service, &error.field).unwrap_or(error.field);
+    let field = manifest_field_path(service, &error.field).unwrap_or(error.field);
     SpecError { field, problem: error.problem }
 }
 
 /// Finds the HTTP check or transaction step at a path such as `checks[order].steps[login]`.
-fn find_request<'a>(service: &'a Service, path: &str) -> Option<&'a HttpCheck> {
+fn find_http_check<'a>(service: &'a Service, path: &str) -> Option<&'a HttpCheck> {
     for check in &service.checks {
         let prefix = format!("checks[{}]", check.name);
         let Some(rest) = path.strip_prefix(prefix.as_str()) else { continue };
@@ -61,7 +61,7 @@ mod tests {
             ("type: http", "path", None),
         ] {
             let service = service(&SERVICE.replace("type: tcp", keys));
-            let path = manifest_path(&service, &format!("checks[tcp].{field}"));
+            let path = manifest_field_path(&service, &format!("checks[tcp].{field}"));
             assert_eq!(path, key.map(|key| format!("checks[tcp].{key}")));
         }
     }

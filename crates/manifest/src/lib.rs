@@ -83,7 +83,7 @@ pub use self::resolver::{Attachments, MAX_FILE_BYTES, NoFiles, Resolver};
 use self::service::ServiceForm;
 pub use self::untrusted::{MAX_REQUEST_BYTES, MAX_REQUEST_DOCUMENTS, parse_untrusted};
 pub use self::variables::{keys_in, with_variables};
-use self::zone::{PlainRecords, ZoneForm};
+use self::zone::{PreparsedRecords, ZoneForm};
 
 /// The JSON Schema of all manifests. A test generates it from the manifest types.
 pub const SCHEMA: &str = include_str!("../manifest.schema.json");
@@ -251,7 +251,7 @@ fn parse_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
 
 /// The zone of a text that holds nothing else and has plain records. `None` if the parser has to read all of it.
 fn read_plain_zone(text: &str) -> Option<Document> {
-    let (records, rest) = PlainRecords::take(text)?;
+    let (records, rest) = PreparsedRecords::take(text)?;
     let mut documents = yaml_documents(&rest).ok()?;
     let mut document = documents.pop()?;
     let Form::Zone(form) = &mut document.spec else { return None };

@@ -170,11 +170,11 @@ pub fn plaintext_secrets_warning(
 
 /// A key that a zone names and that does not exist; it may come later, so this is no error.
 pub fn missing_key(zone: impl std::fmt::Display, missing: &pb::MissingKey) -> String {
-    missing_key_warning_in_group(None, zone, missing)
+    missing_tsig_key_warning(None, zone, missing)
 }
 
 /// As [`missing_key`], for a zone that may be in a region group.
-pub fn missing_key_warning_in_group(
+pub fn missing_tsig_key_warning(
     group: Option<&str>,
     zone: impl std::fmt::Display,
     missing: &pb::MissingKey,

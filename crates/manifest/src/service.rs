@@ -282,7 +282,7 @@ impl ServiceForm {
     ) -> Result<Service, SpecError> {
         let checks: Vec<Check> =
             self.checks.into_iter().map(|c| c.into_check(files)).collect::<Result<_, _>>()?;
-        let default_port = web_port(&checks);
+        let default_port = implied_http_port(&checks);
         let service = Service {
             dns: self.dns.into_dns(&id, tier(self.tier)?)?,
             id,
@@ -321,7 +321,7 @@ fn tier(number: Option<u8>) -> Result<Option<Tier>, SpecError> {
 /// The port that a service's HTTP or HTTPS checks imply, if it has some and they agree.
 ///
 /// A check with its own port or address says nothing about the port for clients.
-fn web_port(checks: &[Check]) -> Option<u16> {
+fn implied_http_port(checks: &[Check]) -> Option<u16> {
     let mut ports = checks.iter().filter_map(|check| match &check.kind {
         CheckKind::Http(http) if http.port.is_none() && check.address.is_none() => {
             Some(if http.tls.is_some() { 443 } else { 80 })

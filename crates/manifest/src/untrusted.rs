@@ -60,7 +60,7 @@ pub fn parse_untrusted(
         if text.lines().filter(|line| line.starts_with("kind:")).count() > MAX_REQUEST_DOCUMENTS {
             return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
         }
-        scan::<narrow::KeyLimitCheck>(&text, node_limit(&text))
+        scan::<narrow::KeyLimitCheck>(&text, yaml_node_limit(&text))
             .map_err(|error| vec![truncate_error(convert_scan_error(&text, is_json, error))])?;
     }
     variables::current(|variables| variables.pass_over(&text));
@@ -97,7 +97,7 @@ pub fn parse_untrusted(
 }
 
 /// Keeps the work for aliases in proportion to the length of a text.
-fn node_limit(text: &str) -> usize {
+fn yaml_node_limit(text: &str) -> usize {
     MAX_NODES.min(MIN_NODES + NODES_PER_BYTE * text.len())
 }
 
@@ -131,7 +131,7 @@ fn convert_scan_error(text: &str, is_json: bool, (place, message): ParserError) 
     let limit = match parse_errors::breached_limit(&message) {
         Some("Documents") => Some((MAX_REQUEST_DOCUMENTS, "documents")),
         Some("Nodes" | "Events") => {
-            Some((node_limit(text), "keys and values, with aliases expanded"))
+            Some((yaml_node_limit(text), "keys and values, with aliases expanded"))
         }
         Some("ScalarBytes") => Some((MAX_EXPANDED_BYTES, "bytes, with aliases expanded")),
         _ => None,
@@ -144,7 +144,7 @@ fn convert_scan_error(text: &str, is_json: bool, (place, message): ParserError) 
     }
     if !is_json
         && let Some((place, message)) =
-            place.and_then(|(line, _)| indent::find_misplaced_at_line(text, line))
+            place.and_then(|(line, _)| indent::find_indent_error_at_line(text, line))
     {
         return ManifestError::Shape { place: TextPosition(Some(place)), message };
     }

@@ -19,7 +19,7 @@ use super::names;
 use super::primaries::PrimariesForm;
 use super::transfer::TransferForm;
 use super::updates::UpdateForm;
-pub(super) use plain::PlainRecords;
+pub(super) use plain::PreparsedRecords;
 
 const TTL: Duration = Duration::from_secs(300);
 const MAILBOX: &str = "hostmaster";
@@ -218,7 +218,7 @@ fn is_quoted(text: &str) -> bool {
 
 impl ZoneForm {
     /// Adds the records that were taken out of the text. `None` if some of the others are missing.
-    pub(super) fn add(&mut self, plain: PlainRecords) -> Option<()> {
+    pub(super) fn add(&mut self, plain: PreparsedRecords) -> Option<()> {
         self.records = plain.with(std::mem::take(&mut self.records))?;
         Some(())
     }

@@ -38,7 +38,7 @@ impl TrustFailure {
 }
 
 /// Removes the advice about the agent's configuration, for callers that give their own.
-pub fn without_agent_advice(reason: &str) -> String {
+pub fn strip_agent_config_advice(reason: &str) -> String {
     reason.replace(ADD_OUTBOUND_CA, "")
 }
 

@@ -24,7 +24,7 @@ const RENEWALS_PER_LEASE: u32 = 5;
 /// Renews a claim that was requested at `sent`. Returns when it lapses, and the attempt must stop.
 ///
 /// `renew` returns whether the group accepted the renewal, or `None` if that is unknown.
-pub async fn hold_claim<F: Future<Output = Option<bool>>>(
+pub async fn renew_claim_until_lapsed<F: Future<Output = Option<bool>>>(
     lease: Duration,
     mut sent: Instant,
     renew: impl Fn() -> F,
@@ -163,11 +163,13 @@ mod tests {
             tokio::time::sleep(Duration::from_millis(900)).await;
             is_accepted.then_some(true)
         };
-        hold_claim(Duration::from_secs(5), start, renew).await;
+        renew_claim_until_lapsed(Duration::from_secs(5), start, renew).await;
         assert_eq!(start.elapsed(), Duration::from_secs(8));
-        hold_claim(Duration::from_secs(5), Instant::now(), std::future::pending).await;
+        renew_claim_until_lapsed(Duration::from_secs(5), Instant::now(), std::future::pending)
+            .await;
         assert_eq!(start.elapsed(), Duration::from_secs(13));
-        hold_claim(Duration::from_secs(5), Instant::now(), || async { Some(false) }).await;
+        renew_claim_until_lapsed(Duration::from_secs(5), Instant::now(), || async { Some(false) })
+            .await;
         assert_eq!(start.elapsed(), Duration::from_secs(14), "a refusal ends it at once");
     }
 }

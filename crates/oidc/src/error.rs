@@ -1,6 +1,6 @@
 //! The error type of this crate.
 
-use holdfast_notify::failure_text::{TrustFailure, without_agent_advice};
+use holdfast_notify::failure_text::{TrustFailure, strip_agent_config_advice};
 
 /// The longest text from a token or a provider that an error quotes.
 const LONGEST_QUOTE: usize = 200;
@@ -48,7 +48,7 @@ impl OidcError {
                 "correct the provider's certificate, and use a client certificate meanwhile"
             }
         };
-        let why = without_agent_advice(why);
+        let why = strip_agent_config_advice(why);
         let problem = format!("the identity provider {issuer} is not trusted: {why}");
         Self { temporary: true, ..Self::new(problem, next_step) }
     }

@@ -11,7 +11,7 @@ use crate::code_flow::SignInSecrets;
 use crate::error::{OidcError, quoted};
 use crate::provider::Provider;
 use crate::tokens::Client;
-use crate::userinfo::{UserinfoCache, split_tokens};
+use crate::userinfo::{UserinfoCache, split_bearer_token};
 use crate::verify::{read_header, unverified_claims};
 
 /// Whom the tokens of an issuer identify.
@@ -65,7 +65,7 @@ impl Issuer {
         redirect_uri: &str,
         secrets: &SignInSecrets,
     ) -> Result<Url, OidcError> {
-        self.check_stable_names(client).await?;
+        self.check_user_names_match_cli(client).await?;
         self.provider.authorization_url(client, redirect_uri, secrets).await
     }
 
@@ -77,7 +77,7 @@ impl Issuer {
         secrets: &SignInSecrets,
         code: &str,
     ) -> Result<Identity, OidcError> {
-        self.check_stable_names(client).await?;
+        self.check_user_names_match_cli(client).await?;
         let tokens = self.provider.exchange_code(client, redirect_uri, secrets, code).await?;
         let mut claims = self.provider.await_verified_claims(&tokens.id_token, &client.id).await?;
         self.config.require.check(&claims)?;
@@ -88,7 +88,7 @@ impl Issuer {
     }
 
     /// Errors: users would have another name with this client than with that of the CLI.
-    async fn check_stable_names(&self, client: &Client) -> Result<(), OidcError> {
+    async fn check_user_names_match_cli(&self, client: &Client) -> Result<(), OidcError> {
         let has_two_clients = client.id != self.config.provider.client_id;
         // Keycloak lists both types, and uses public subjects unless a client is set up otherwise.
         let is_pairwise = self.provider.metadata().await?.subject_types_supported == ["pairwise"];
@@ -105,7 +105,7 @@ impl Issuer {
     /// Errors: an issuer for people has no way to sign in, so its tokens are those of programs.
     ///
     /// `[oidc]` is exempt, because released configurations may use it for such an issuer.
-    fn check_kind(&self) -> Result<(), OidcError> {
+    fn check_supports_sign_in(&self) -> Result<(), OidcError> {
         let has_sign_in = self.provider.cached_metadata().is_some_and(|metadata| {
             metadata.authorization_endpoint.is_some()
                 || metadata.device_authorization_endpoint.is_some()
@@ -122,7 +122,7 @@ impl Issuer {
     fn verify(&self, id_token: &str, access_token: Option<String>) -> Result<Identity, OidcError> {
         let IssuerConfig { provider, claims: names, kind, require } = &self.config;
         let claims = self.provider.verified_claims(id_token, &provider.client_id, *kind)?;
-        self.check_kind()?;
+        self.check_supports_sign_in()?;
         require.check(&claims)?;
         match access_token.filter(|_| provider.userinfo) {
             Some(token) => self.userinfo.identity(&self.provider, names, claims, token),
@@ -155,7 +155,7 @@ impl Issuers {
 
     /// Verifies a bearer token without waiting for its issuer. Must be called on a Tokio runtime.
     pub fn verify(&self, bearer: &str) -> Result<(&Issuer, Identity), OidcError> {
-        let (id_token, access_token) = split_tokens(bearer)?;
+        let (id_token, access_token) = split_bearer_token(bearer)?;
         read_header(id_token)?;
         let issuer = self.find_by_claims(&unverified_claims(id_token)?)?;
         Ok((issuer, issuer.verify(id_token, access_token)?))

@@ -31,17 +31,17 @@ impl Provider {
         let mut client = challenge.client();
         let scope = client.login_scope(&*self.metadata().await?);
         let can_retry = !client.exact_scopes && scope.split(' ').any(|it| it == OFFLINE_ACCESS);
-        match self.run_flow(challenge, &client, show).await {
+        match self.run_login_flow(challenge, &client, show).await {
             Err(FlowError::Refused(refusal)) if can_retry && refusal.is_scope_error() => {}
             result => return Ok(result?),
         }
         show(LoginStep::RetryWithoutOfflineAccess);
         client.scopes.retain(|scope| scope != OFFLINE_ACCESS);
         client.exact_scopes = true;
-        Ok(self.run_flow(challenge, &client, show).await?)
+        Ok(self.run_login_flow(challenge, &client, show).await?)
     }
 
-    async fn run_flow(
+    async fn run_login_flow(
         &self,
         challenge: &Challenge,
         client: &Client,
@@ -53,7 +53,7 @@ impl Provider {
             show(LoginStep::ConfirmCode { url: pending.url().to_owned(), code });
             return self.poll_for_tokens(client, &pending).await;
         };
-        let mut pending = self.authorize_loopback(client, redirect_uri).await?;
+        let mut pending = self.start_loopback_authorization(client, redirect_uri).await?;
         if let Some(prompt) = &challenge.prompt {
             pending.url.query_pairs_mut().append_pair("prompt", prompt);
         }

@@ -68,7 +68,7 @@ async fn listen(redirect_uri: &str) -> Result<(TcpListener, String), OidcError> 
 }
 
 /// Returns the result in a request; `None` unless it is the redirect of this sign-in.
-fn read_redirect(uri: &Uri, state: &str) -> Option<Result<String, Refusal>> {
+fn code_from_redirect(uri: &Uri, state: &str) -> Option<Result<String, Refusal>> {
     let mut query: BTreeMap<String, String> =
         form_urlencoded::parse(uri.query()?.as_bytes()).into_owned().collect();
     if query.get("state")? != state {
@@ -86,7 +86,7 @@ async fn receive_code(listener: TcpListener, state: String) -> Option<Result<Str
     let respond = move |uri: Uri| async move {
         // A retry on the same port must not reach this handler through an open connection.
         let close = [(CONNECTION, "close")];
-        let Some(result) = read_redirect(&uri, &state) else {
+        let Some(result) = code_from_redirect(&uri, &state) else {
             return (
                 StatusCode::BAD_REQUEST,
                 close,
@@ -106,7 +106,7 @@ async fn receive_code(listener: TcpListener, state: String) -> Option<Result<Str
 
 impl Provider {
     /// Starts a sign-in. A redirect URI without a port gets a free one.
-    pub(crate) async fn authorize_loopback(
+    pub(crate) async fn start_loopback_authorization(
         &self,
         client: &Client,
         redirect_uri: &str,

@@ -14,7 +14,7 @@ use url::form_urlencoded::{Serializer, byte_serialize};
 
 use crate::error::{OidcError, quoted};
 use crate::provider::{Metadata, Provider, parse};
-use crate::userinfo::join_tokens;
+use crate::userinfo::encode_bearer_token;
 use crate::verify::{time_of, unverified_claims};
 
 /// How long before its expiry an ID token is refreshed, unless that is over half of its lifetime.
@@ -86,7 +86,7 @@ impl Tokens {
 
     /// Returns the bearer token for requests to an agent.
     pub fn bearer(&self) -> String {
-        join_tokens(&self.id_token, self.access_token.as_deref())
+        encode_bearer_token(&self.id_token, self.access_token.as_deref())
     }
 }
 

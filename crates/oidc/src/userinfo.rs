@@ -34,7 +34,7 @@ const FAILURE_LIFETIME: Duration = Duration::from_secs(10);
 const QUERY_LIFETIME: Duration = Duration::from_secs(30);
 
 /// Returns the bearer token that consists of these tokens.
-pub(crate) fn join_tokens(id_token: &str, access_token: Option<&str>) -> String {
+pub(crate) fn encode_bearer_token(id_token: &str, access_token: Option<&str>) -> String {
     match access_token {
         Some(token) => format!("{id_token}{SEPARATOR}{}", BASE64URL_NOPAD.encode(token.as_bytes())),
         None => id_token.to_owned(),
@@ -42,7 +42,7 @@ pub(crate) fn join_tokens(id_token: &str, access_token: Option<&str>) -> String 
 }
 
 /// Returns the ID token and the access token in a bearer token.
-pub(crate) fn split_tokens(bearer: &str) -> Result<(&str, Option<String>), OidcError> {
+pub(crate) fn split_bearer_token(bearer: &str) -> Result<(&str, Option<String>), OidcError> {
     let Some((id_token, encoded)) = bearer.split_once(SEPARATOR) else { return Ok((bearer, None)) };
     let decoded =
         BASE64URL_NOPAD.decode(encoded.as_bytes()).map_err(|_| malformed_token_error())?;

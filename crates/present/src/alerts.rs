@@ -40,7 +40,7 @@ pub fn group_by_cause(alerts: Vec<Located<'_>>) -> Vec<Vec<Located<'_>>> {
 /// Describes the key `ServiceDown/shop` as `“service down” for shop`.
 pub fn title(key: &str) -> String {
     let (family, subject) = key.split_once('/').unwrap_or((key, ""));
-    let words = family_title(family);
+    let words = alert_family_title(family);
     match family {
         _ if subject.is_empty() => format!("“{words}”"),
         "Outside" => {
@@ -51,7 +51,7 @@ pub fn title(key: &str) -> String {
     }
 }
 
-fn family_title(family: &str) -> String {
+fn alert_family_title(family: &str) -> String {
     let words = match family {
         "AllDown" => "all endpoints down",
         "BudgetBurnsFast" => "fast error budget burn",

@@ -94,7 +94,7 @@ impl AlertReview {
     }
 
     /// Counts the alerts that belong to an incident, after `incidents` has taken the same record.
-    pub(crate) fn match_incidents(&mut self, event: &Event, incidents: &Incidents) {
+    pub(crate) fn count_incident_alerts(&mut self, event: &Event, incidents: &Incidents) {
         let candidates = match event {
             Event::AlertBegan { key, severity, .. } if *severity >= Severity::Warning => {
                 BTreeSet::from([key.clone()])

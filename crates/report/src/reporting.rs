@@ -159,7 +159,7 @@ impl Reporting {
         let is_relevant = scope.lists(content.service.as_ref(), periods.formulas)
             || matches!(content.event, Event::IncidentChanged { .. });
         if is_relevant && periods.present.contains(content.at) {
-            self.alerts.match_incidents(&content.event, &self.incidents);
+            self.alerts.count_incident_alerts(&content.event, &self.incidents);
         }
         counts |= self.follow_service(record);
         if counts {

@@ -11,12 +11,12 @@ use holdfast_failover::serving::{Serving, ServingEndpoint, ServingPool};
 /// The served addresses of a service by family. The default offers no fallback.
 #[derive(Default)]
 pub(crate) struct FallbackAddresses<'a> {
-    ipv4: Family<'a>,
-    ipv6: Family<'a>,
+    ipv4: FamilyAddresses<'a>,
+    ipv6: FamilyAddresses<'a>,
 }
 
 #[derive(Default)]
-struct Family<'a> {
+struct FamilyAddresses<'a> {
     addresses: Vec<(SocketAddr, &'a ServingPool, &'a ServingEndpoint)>,
     /// Rotates among equally suitable addresses.
     turn: usize,

@@ -133,14 +133,14 @@ impl Session {
             self.served_at = Instant::now();
         }
         let is_behind = self.served_at.elapsed() >= REDIRECT_AFTER;
-        if is_behind || self.max_age().is_some_and(|age| self.started.elapsed() >= age) {
+        if is_behind || self.max_stream_age().is_some_and(|age| self.started.elapsed() >= age) {
             return Err(self.redirect());
         }
         Ok(())
     }
 
     /// Returns the age at which the stream ends, if any of the client's services is stale here.
-    fn max_age(&self) -> Option<Duration> {
+    fn max_stream_age(&self) -> Option<Duration> {
         let stale = self.client.stale_groups();
         if stale.is_empty() {
             return None;

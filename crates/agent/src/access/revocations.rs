@@ -31,7 +31,7 @@ fn file_in(data_dir: &Path) -> PathBuf {
     data_dir.join("revoked")
 }
 
-fn parse_line(line: &str) -> Option<(RevocationRule, Timestamp)> {
+fn parse_revocation_line(line: &str) -> Option<(RevocationRule, Timestamp)> {
     let (rule, until) = line.trim_end().rsplit_once(' ')?;
     let rule = match rule.split_once(' ') {
         Some(("key", key)) => RevocationRule::Key(key.to_owned()),
@@ -48,7 +48,7 @@ impl Revoked {
     /// Reads what the file has. The state repairs what is missing or damaged.
     pub(crate) fn read(data_dir: &Path) -> Self {
         let bytes = std::fs::read(file_in(data_dir)).unwrap_or_default();
-        Self(String::from_utf8_lossy(&bytes).lines().filter_map(parse_line).collect())
+        Self(String::from_utf8_lossy(&bytes).lines().filter_map(parse_revocation_line).collect())
     }
 
     pub(crate) fn list(&self) -> RevocationList {

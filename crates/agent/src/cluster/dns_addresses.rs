@@ -34,7 +34,8 @@ async fn declare((group, node, listen): (Group, Node, Listen)) {
             .find(|member| is_wildcard && member.id == node.id)
             .and_then(|member| member.address.parse::<SocketAddr>().ok());
         let peer = advertised.unwrap_or(listen.peer).ip();
-        let addresses = reachable_addresses(&listen.dns, peer, is_wildcard, &node.public_addresses);
+        let addresses =
+            reachable_dns_addresses(&listen.dns, peer, is_wildcard, &node.public_addresses);
         let differs = {
             let view = views.borrow_and_update();
             view.answers.logic_version >= MEMBER_NAME_SERVERS
@@ -63,7 +64,7 @@ async fn declare((group, node, listen): (Group, Node, Listen)) {
 /// Kubernetes Service. Its address is taken to be the advertised one.
 ///
 /// Loopback addresses count only in a cluster on one machine that has no others.
-fn reachable_addresses(
+fn reachable_dns_addresses(
     listeners: &[SocketAddr],
     peer: IpAddr,
     is_advertised: bool,
@@ -101,7 +102,7 @@ mod tests {
             ("127.0.0.1:53", "10.0.0.1", "", ""),
             ("", "10.0.0.1", "192.0.2.1", ""),
         ] {
-            let found = reachable_addresses(
+            let found = reachable_dns_addresses(
                 &list(listeners),
                 peer.parse().expect("valid"),
                 false,
@@ -120,7 +121,7 @@ mod tests {
             ("127.0.0.1:5353", ""),
         ] {
             assert_eq!(
-                reachable_addresses(&list(listener), service, true, &[]),
+                reachable_dns_addresses(&list(listener), service, true, &[]),
                 list::<IpAddr>(expected)
             );
         }

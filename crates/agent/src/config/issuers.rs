@@ -152,7 +152,7 @@ fn check_issuers_differ(first: &IssuerConfig, second: &IssuerConfig) -> Result<(
 
 impl RawPeopleIssuer {
     fn into_named_issuer(mut self, base: &Path) -> Result<NamedIssuer, Problem> {
-        let name = issuer_name(&self.name)?;
+        let name = validate_issuer_name(&self.name)?;
         let id = self.console_client_id.take();
         let secret = self.console_client_secret.take();
         if secret.is_some() && id.is_none() {
@@ -176,7 +176,7 @@ impl RawPeopleIssuer {
         let scopes = self.scopes.unwrap_or_else(|| SCOPES.map(String::from).into());
         let provider = Challenge {
             name,
-            issuer: issuer_url(self.issuer.ok_or_else(|| missing("issuer"))?)?,
+            issuer: validate_issuer_url(self.issuer.ok_or_else(|| missing("issuer"))?)?,
             client_id: word("client_id", self.client_id.ok_or_else(|| missing("client_id"))?)?,
             client_secret: self.client_secret.map(check_public_client_secret).transpose()?,
             redirect_uri: self.redirect_uri.map(redirect_uri).transpose()?,
@@ -190,22 +190,22 @@ impl RawPeopleIssuer {
             user: word("user_claim", self.user_claim.unwrap_or(usual.user))?,
             groups: word("groups_claim", self.groups_claim.unwrap_or(usual.groups))?,
         };
-        let require = required_claims(self.require)?;
+        let require = parse_required_claims(self.require)?;
         Ok(IssuerConfig { provider, claims, kind: IssuerKind::People, require })
     }
 }
 
 impl RawWorkloadIssuer {
     fn check(self) -> Result<IssuerConfig, Problem> {
-        let require = required_claims(self.require)?;
+        let require = parse_required_claims(self.require)?;
         if require.0.keys().all(|claim| matches!(claim.as_str(), "iss" | "aud")) {
             let why = "any user of this issuer can get a token with your audience; require a claim \
                        that only your workloads have, such as { repository_owner_id = \"4711\" }";
             return Err(problem("require", why));
         }
         let provider = Challenge {
-            name: Some(issuer_name(&self.name)?),
-            issuer: issuer_url(self.issuer)?,
+            name: Some(validate_issuer_name(&self.name)?),
+            issuer: validate_issuer_url(self.issuer)?,
             client_id: word("audience", self.audience)?,
             ..Challenge::default()
         };
@@ -225,7 +225,7 @@ pub(super) fn word(key: &str, text: String) -> Result<String, Problem> {
     Err(problem(key, format!("{text:?} must be ASCII text without spaces, quotes or backslashes")))
 }
 
-fn issuer_name(name: &str) -> Result<String, Problem> {
+fn validate_issuer_name(name: &str) -> Result<String, Problem> {
     let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if is_plain && (1..=MAX_NAME).contains(&name.len()) {
         return Ok(name.to_owned());
@@ -234,7 +234,7 @@ fn issuer_name(name: &str) -> Result<String, Problem> {
     Err(problem("name", why))
 }
 
-fn issuer_url(text: String) -> Result<String, Problem> {
+fn validate_issuer_url(text: String) -> Result<String, Problem> {
     let url = check_url(&text).map_err(|why| problem("issuer", why))?;
     if url.query().or(url.fragment()).is_some() || url.path().contains("/.well-known/") {
         let why = "write the value of \"issuer\" in the provider's discovery document";
@@ -260,7 +260,7 @@ fn redirect_uri(text: String) -> Result<String, Problem> {
     }
 }
 
-fn required_claims(table: Option<Table>) -> Result<RequiredClaims, Problem> {
+fn parse_required_claims(table: Option<Table>) -> Result<RequiredClaims, Problem> {
     let exact = |value: &Value| match value {
         Value::String(text) if !text.is_empty() && !text.contains('*') => Some(text.clone()),
         Value::Integer(number) => Some(number.to_string()),

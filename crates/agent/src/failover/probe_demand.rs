@@ -16,7 +16,7 @@ const RECOUNT_GROWTH_DIVISOR: usize = 8;
 
 /// The latest count.
 #[derive(Debug, Default)]
-pub(crate) struct DemandCache(Mutex<Option<Count>>);
+pub(crate) struct ProbeDemandCache(Mutex<Option<Count>>);
 
 #[derive(Debug)]
 struct Count {
@@ -25,7 +25,7 @@ struct Count {
     demand: ProbeDemand,
 }
 
-impl DemandCache {
+impl ProbeDemandCache {
     /// Returns how long the probes of a service can wait for those of all services in `view`.
     pub(crate) fn delay(
         &self,

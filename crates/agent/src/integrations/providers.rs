@@ -115,7 +115,7 @@ impl ProviderSync {
                     self.restart_changed(running, &mut tasks, term, &view);
                 }
                 for Running { scope, desired, alert_after, .. } in running.values_mut() {
-                    *alert_after = alert_threshold(&view);
+                    *alert_after = lag_alert_threshold(&view);
                     desired.send_if_modified(|it| scope.follow(it, &view, have_pauses_changed));
                 }
             });
@@ -164,7 +164,7 @@ impl ProviderSync {
         let (reports, status) = watch::channel(Status::default());
         let (route, relay) = watch::channel(None);
         let task = tasks.spawn(self.clone().sync(scope.clone(), follows, reports, route));
-        Running { scope, desired, status, relay, alert_after: alert_threshold(view), task }
+        Running { scope, desired, status, relay, alert_after: lag_alert_threshold(view), task }
     }
 
     /// Reconciles one provider, and records its deliveries.
@@ -215,7 +215,7 @@ impl ProviderSync {
 }
 
 /// Returns the lag from which `DnsProviderLags` fires at the cluster's version.
-fn alert_threshold(view: &View) -> Duration {
+fn lag_alert_threshold(view: &View) -> Duration {
     if view.answers.logic_version < PROVIDER_DELIVERY { Status::ALERT_AFTER } else { OVERDUE_AFTER }
 }
 

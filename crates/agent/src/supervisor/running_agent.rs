@@ -77,7 +77,7 @@ pub struct AgentSeams {
     pub certificate: Option<ServerTls>,
 }
 
-fn probe_runner(
+fn build_probe_runner(
     config: &AgentConfig,
     seams: &AgentSeams,
     outlook: Arc<IsolationCheck>,
@@ -213,7 +213,7 @@ impl RunningAgent {
         let peers = Peers::new(config.cluster.id.clone(), id, group.clone(), seams.wire.clone());
         let anchors = config.probe.anchors.clone();
         let outlook = Arc::new(IsolationCheck::new(group.clone(), peers.clone(), anchors));
-        let probing = probe_runner(config, &seams, outlook.clone());
+        let probing = build_probe_runner(config, &seams, outlook.clone());
         let silent_after = config.probe.silent_after;
         let hub = Arc::new(ReportReceiver::new(
             id,

@@ -31,7 +31,7 @@ use crate::context::readiness::HealthPart;
 use crate::context::tasks::Tasks;
 use crate::failover::isolation_check::IsolationCheck;
 use crate::failover::offline::OfflineHandler;
-use crate::failover::probe_demand::DemandCache;
+use crate::failover::probe_demand::ProbeDemandCache;
 use crate::integrations::listener_status::ListenerStatus;
 use crate::integrations::providers::Providers;
 use crate::integrations::xds::XdsStatus;
@@ -53,7 +53,7 @@ pub struct AgentFacts {
     sources: Arc<StatusSources>,
     checkpoint_problems: Arc<CheckpointProblems>,
     xds: Arc<XdsStatus>,
-    probe_demand: Arc<DemandCache>,
+    probe_demand: Arc<ProbeDemandCache>,
     identity_provider: Arc<OnceLock<Issuers>>,
 }
 

@@ -75,7 +75,7 @@ fn check_destinations_in_view(
         let mut checked = BTreeSet::new();
         for (field, text) in secrets_of(check) {
             let Some(secret) = past.open(&text) else { continue };
-            if past.is_unused(&text, &secret) || !checked.insert(secret.clone()) {
+            if past.is_secret_unused(&text, &secret) || !checked.insert(secret.clone()) {
                 continue;
             }
             let allowed = past.destinations(&secret);
@@ -155,7 +155,7 @@ impl<'a> SecretUsageHistory<'a> {
     }
 
     /// Returns `true` if `SealSecret` made the text, and no declaration since then has used it.
-    fn is_unused(&self, text: &[u8], secret: &[u8]) -> bool {
+    fn is_secret_unused(&self, text: &[u8], secret: &[u8]) -> bool {
         let was_sealed_at = |revision: &u64| {
             let sealed =
                 self.sealer.keys().seal_text_for_revision(secret, &self.context, *revision);

@@ -41,7 +41,7 @@ impl JoinHandler {
             .map_err(|why| later(&format!("this agent cannot sign certificates: {why}")))?;
         if let (None, Some(reusable)) = (pending, reusable) {
             let invitation = self.invitation(&authority, &request, digest, reusable.voter)?;
-            let advice = reservation_advice(&known, &invitation.member).unwrap_or_default();
+            let advice = reserved_address_advice(&known, &invitation.member).unwrap_or_default();
             self.propose(&request.name, CredentialChange::Enroll { token, claim, invitation })
                 .await
                 .map_err(|refusal| JoinRefusal {
@@ -104,7 +104,7 @@ impl JoinHandler {
 }
 
 /// Says how to free an address of this host, if another host's unfinished join reserves it.
-fn reservation_advice(known: &Credentials, host: &Member) -> Option<String> {
+fn reserved_address_advice(known: &Credentials, host: &Member) -> Option<String> {
     let mut invited = known.tokens.values().map(|token| &token.invitation.member);
     let name =
         &invited.find(|it| it.name != host.name && shared_address([it, host]).is_some())?.name;

@@ -43,20 +43,20 @@ impl DiscoveryService for Discovery {
         }
         // A client that comes from another agent must not be sent back to an earlier pool.
         let view = self.0.view(pb::Consistency::Linearizable.into(), call.within).await?;
-        check_version(&view)?;
+        check_cluster_version(&view)?;
         describe(&view, &service)?;
-        let watcher = Watcher {
+        let watcher = ServiceWatcher {
             service,
             views: self.0.deps.agreement.view(),
             closing: self.0.closing.clone(),
             sent: None,
             _counted: Counted::new("watch"),
         };
-        Ok(Response::new(try_unfold(watcher, Watcher::next).boxed()))
+        Ok(Response::new(try_unfold(watcher, ServiceWatcher::next).boxed()))
     }
 }
 
-struct Watcher {
+struct ServiceWatcher {
     service: ServiceId,
     views: watch::Receiver<Arc<View>>,
     closing: CancellationToken,
@@ -64,7 +64,7 @@ struct Watcher {
     _counted: Counted,
 }
 
-impl Watcher {
+impl ServiceWatcher {
     async fn next(mut self) -> Result<Option<(pb::WatchServiceResponse, Self)>, Status> {
         loop {
             let view = Arc::clone(&self.views.borrow_and_update());
@@ -88,7 +88,7 @@ impl Watcher {
 }
 
 /// Below this version, answers do not name their endpoints, and every service would look down.
-fn check_version(view: &View) -> Result<(), Refusal> {
+fn check_cluster_version(view: &View) -> Result<(), Refusal> {
     if view.answers.logic_version >= EXTERNAL_SERVICES {
         return Ok(());
     }

@@ -129,7 +129,7 @@ impl Registry {
     }
 
     /// Returns the relay and its routing metadata, if another group may own the service.
-    fn relay<T>(
+    fn relay_for_service<T>(
         &self,
         request: &Request<T>,
         service: &str,
@@ -152,7 +152,7 @@ impl Registry {
         recovery_time::check(&self.0, &service)?;
         let sealed = self.with_sealed_secrets(service.clone())?;
         secret_destinations::check(&self.0, &call.caller.actor, &service, call.within).await?;
-        let admitted = lints::admit_service(&self.0, sealed)?;
+        let admitted = lints::enforce_service_lints(&self.0, sealed)?;
         let id = &call.body.request_id;
         validating_hooks::validate(&self.0, call, id, ProposedChange::Service(&admitted)).await?;
         Ok(admitted)
@@ -195,7 +195,8 @@ impl Registry {
         let is_stored =
             |check: &Check| stored.is_some_and(|it| check_secrets::is_stored(it, check, sealer));
         if !service.checks.iter().all(is_stored) {
-            check_patterns::check_service_cost(&service.checks).map_err(Rejection::InvalidSpec)?;
+            check_patterns::check_service_regex_cost(&service.checks)
+                .map_err(Rejection::InvalidSpec)?;
         }
         let judged = service.checks.iter().try_for_each(|check| {
             if is_stored(check) {
@@ -365,7 +366,7 @@ impl RegistryService for Registry {
         let id = service_id(&call.body.service);
         let warnings = id
             .as_ref()
-            .map(|id| provider_warnings::for_deleted_service(&self.0.latest(), id))
+            .map(|id| provider_warnings::service_deletion_warnings(&self.0.latest(), id))
             .unwrap_or_default();
         let command = id.map(|id| Command::DeleteService { id, if_revision });
         let index = self.0.change(&call, &call.body.request_id, command).await?.index;
@@ -450,7 +451,7 @@ impl RegistryService for Registry {
         &self,
         request: Request<pb::SealSecretRequest>,
     ) -> Result<Response<pb::SealSecretResponse>, Status> {
-        let relay = self.relay(&request, &request.get_ref().service)?;
+        let relay = self.relay_for_service(&request, &request.get_ref().service)?;
         let call = Call::of(request)?;
         if let Some((relay, about)) = relay {
             // Only the owner knows the service's revision. Without it, the text made below is still
@@ -492,7 +493,7 @@ impl RegistryService for Registry {
         &self,
         request: Request<pb::RegisterRequest>,
     ) -> Result<Response<pb::RegisterResponse>, Status> {
-        let relay = self.relay(&request, &request.get_ref().service)?;
+        let relay = self.relay_for_service(&request, &request.get_ref().service)?;
         let call = Call::of(request)?;
         if let Some((relay, about)) = relay {
             let request = relayed_registration(&relay, &call, &about)?;
@@ -506,7 +507,7 @@ impl RegistryService for Registry {
         &self,
         request: Request<pb::KeepAliveRequest>,
     ) -> Result<Response<pb::KeepAliveResponse>, Status> {
-        let relay = self.relay(&request, &request.get_ref().service)?;
+        let relay = self.relay_for_service(&request, &request.get_ref().service)?;
         let call = Call::of(request)?;
         if let Some((relay, about)) = relay {
             let request = relay.request(&call, ABOUT_METADATA, &about);
@@ -520,7 +521,7 @@ impl RegistryService for Registry {
         &self,
         request: Request<pb::DeregisterRequest>,
     ) -> Result<Response<pb::DeregisterResponse>, Status> {
-        let relay = self.relay(&request, &request.get_ref().service)?;
+        let relay = self.relay_for_service(&request, &request.get_ref().service)?;
         let call = Call::of(request)?;
         if let Some((relay, about)) = relay {
             let request = relay.request(&call, ABOUT_METADATA, &about);

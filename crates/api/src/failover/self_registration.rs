@@ -61,7 +61,7 @@ impl Registration {
         let (address, port) = Address::parse_with_port(&body.address)
             .map_err(|error| Refusal::field("address", error.to_string()))?;
         let name: EndpointName = match body.endpoint.as_str() {
-            "" => named("endpoint", &default_name(&address, port))?,
+            "" => named("endpoint", &default_endpoint_name(&address, port))?,
             name => named("endpoint", name)?,
         };
         let weight = u16::try_from(body.weight.unwrap_or(1))
@@ -146,18 +146,18 @@ impl Registration {
 }
 
 fn lease_name(service: &ServiceId, endpoint: &EndpointName) -> Result<ResourceName, Refusal> {
-    named("endpoint", &unique_label(&format!("{endpoint}.{service}")))
+    named("endpoint", &hashed_dns_label(&format!("{endpoint}.{service}")))
 }
 
-fn default_name(address: &Address, port: u16) -> String {
+fn default_endpoint_name(address: &Address, port: u16) -> String {
     match address {
         Address::Ip(ip) => format!("ip-{ip}-{port}").replace(['.', ':'], "-"),
-        Address::Name(name) => unique_label(&format!("{name}:{port}")),
+        Address::Name(name) => hashed_dns_label(&format!("{name}:{port}")),
     }
 }
 
 /// Returns a DNS label made of the start of a text and its hash.
-fn unique_label(text: &str) -> String {
+fn hashed_dns_label(text: &str) -> String {
     let readable = text.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
     let hash = Hash::of(text.as_bytes()).to_string();
     format!("{:.50}-{hash:.12}", readable.trim_start_matches('-'))
@@ -255,7 +255,7 @@ fn service_to_create(
     } else if view.answers.logic_version < POOL_ADMISSION {
         "apply its manifest first, or run `holdfast cluster finalize-upgrade`"
     } else {
-        return lints::admit_service(context, wanted.new_service(view)?);
+        return lints::enforce_service_lints(context, wanted.new_service(view)?);
     };
     Err(Refusal::not_found("service", &id.to_string()).instead(next_step.to_owned()))
 }

@@ -87,7 +87,7 @@ impl ValidatedMove {
     }
 
     /// Returns the goal that confirms a dry run, so that a failover reaches no other pool.
-    fn goal_to_confirm(&self, context: &Context, preview: &TrafficPreview) -> TrafficGoal {
+    fn goal_pinned_to_preview(&self, context: &Context, preview: &TrafficPreview) -> TrafficGoal {
         if self.goal != TrafficGoal::Failover(None) {
             return self.goal.clone();
         }
@@ -128,7 +128,7 @@ async fn dry_run(
 ) -> Result<pb::MoveTrafficResponse, Refusal> {
     call.caller.check_service(&wanted.service)?;
     let view = context.read(call.within).await?;
-    check_version(context, &view)?;
+    check_cluster_version(context, &view)?;
     let preview = wanted.preview(context, &wanted.goal)?;
     let changed = !preview.edits.is_empty();
     // Readers may preview a change that they may not make, so only a freeze counts here.
@@ -147,7 +147,7 @@ async fn dry_run(
     Ok(pb::MoveTrafficResponse {
         index: view.answers.index,
         changed,
-        goal: Some(wanted.goal_to_confirm(context, &preview).to_proto()),
+        goal: Some(wanted.goal_pinned_to_preview(context, &preview).to_proto()),
         created,
         effects: Some(encode_effects(&preview)),
         selection: Some(preview.selection.to_proto()),
@@ -165,7 +165,7 @@ async fn commit(
     // Only the log refuses: it audits the refusal, and recognizes a retry.
     let preview = wanted.preview(context, &wanted.goal).ok();
     let before = context.latest();
-    let command = check_version(context, &before).map(|()| wanted.command());
+    let command = check_cluster_version(context, &before).map(|()| wanted.command());
     let result = context.change(&call, &call.body.request_id, command).await?;
 
     let (_, changed) = result.stored();
@@ -190,7 +190,7 @@ async fn commit(
     })
 }
 
-fn check_version(context: &Context, view: &View) -> Result<(), Refusal> {
+fn check_cluster_version(context: &Context, view: &View) -> Result<(), Refusal> {
     let version = view.answers.logic_version;
     if version >= OVERRIDE_RECORDS {
         return Ok(());

@@ -136,7 +136,7 @@ fn impact(view: &View, one: ServiceImpact) -> pb::ServiceImpact {
 }
 
 /// Returns what the SLOs of an incident's services spent from its first failure until its end.
-fn spent_budgets(
+fn spent_error_budgets(
     view: &View,
     incident: &Incident,
     times: &IncidentTimes,
@@ -244,7 +244,7 @@ impl IncidentService for Incidents {
         let outages =
             if pruned.is_empty() { impact::impact(stored, &records, now) } else { Vec::new() };
         let response = pb::GetIncidentResponse {
-            budgets: spent_budgets(&view, stored, &times, now),
+            budgets: spent_error_budgets(&view, stored, &times, now),
             incident: Some(incident((&id, stored))),
             timeline: timeline(stored, &records, &likely),
             shortened,

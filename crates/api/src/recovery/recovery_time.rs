@@ -23,7 +23,11 @@ pub(crate) fn site_outage_delays(context: &Context, view: &View, service: &Servi
 }
 
 /// This depends on other services and on the agent's configuration, so it is never a reason to refuse.
-fn probe_limit_shortfall(context: &Context, view: &View, service: &Service) -> Option<Shortfall> {
+fn rto_shortfall_from_probe_limits(
+    context: &Context,
+    view: &View,
+    service: &Service,
+) -> Option<Shortfall> {
     service.context.objectives.rto?;
     let outage = site_outage_delays(context, view, service);
     outage.probes.limit?;
@@ -34,7 +38,7 @@ fn probe_limit_shortfall(context: &Context, view: &View, service: &Service) -> O
 pub(crate) fn arithmetic(context: &Context, service: &Service) -> String {
     let view = context.latest();
     let missed = missed(context, &view, service);
-    let missed = missed.or_else(|| probe_limit_shortfall(context, &view, service));
+    let missed = missed.or_else(|| rto_shortfall_from_probe_limits(context, &view, service));
     missed.map(|missed| missed.to_string()).unwrap_or_default()
 }
 

@@ -37,7 +37,7 @@ const MAX_CLOSED_SESSIONS: usize = 1024;
 
 /// Marks a request that is handled on a thread of its own, which it may block.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct DedicatedThread;
+pub(crate) struct DedicatedThreadMarker;
 
 /// The session that a request names.
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +45,7 @@ pub(crate) struct SessionRef {
     pub(crate) id: Uuid,
     pub(super) is_inherited: bool,
     pub(super) precedes_write: bool,
-    /// Whether the request has a [`DedicatedThread`].
+    /// Whether the request has a [`DedicatedThreadMarker`].
     pub(crate) may_block: bool,
 }
 
@@ -116,7 +116,7 @@ impl Sessions {
             return None;
         }
         if self.open.len() >= MAX_SESSIONS {
-            self.make_room();
+            self.evict_one_session();
         }
         let state = Box::new(group.fork()?.into_state());
         Some(Session {
@@ -128,7 +128,7 @@ impl Sessions {
         })
     }
 
-    fn make_room(&mut self) {
+    fn evict_one_session(&mut self) {
         let held =
             |one: &Session| self.open.iter().filter(|it| it.actor.name == one.actor.name).count();
         let counts: Vec<usize> = self.open.iter().map(held).collect();
@@ -189,7 +189,7 @@ fn stored_revision(view: &View, command: &Command) -> Option<u64> {
 }
 
 /// Returns `None` for a command that needs a session.
-fn check_without_session(
+fn dry_run_without_session(
     group: &dyn Consensus,
     actor: &Actor,
     command: &Command,
@@ -281,7 +281,7 @@ impl Context {
         let command = with_note(command, &call.note, in_force);
         self.await_freezes(&command, call.within).await?;
         let result = match call.session {
-            None => check_without_session(&*self.deps.agreement, actor, &command),
+            None => dry_run_without_session(&*self.deps.agreement, actor, &command),
             Some(session) => {
                 self.check_version(&command, in_force)?;
                 let at = self.deps.agreement.time();

@@ -14,7 +14,10 @@ use crate::server::refusal::Refusal;
 /// The warnings that a refusal quotes.
 const MAX_QUOTED: usize = 4;
 
-pub(crate) fn admit_service(context: &Context, service: Service) -> Result<Service, Refusal> {
+pub(crate) fn enforce_service_lints(
+    context: &Context,
+    service: Service,
+) -> Result<Service, Refusal> {
     let view = context.latest();
     let stored = view.services.get(&service.id);
     if view.settings.strict_admission && stored.is_none_or(|stored| *stored.declared() != service) {
@@ -24,21 +27,24 @@ pub(crate) fn admit_service(context: &Context, service: Service) -> Result<Servi
             &service.id,
             &recovery_time::arithmetic(context, &service),
         ));
-        reject_warnings(&warnings)?;
+        fail_on_warnings(&warnings)?;
     }
     Ok(service)
 }
 
-pub(crate) fn admit_zone(context: &Context, zone: Zone) -> Result<Zone, Refusal> {
+pub(crate) fn enforce_zone_lints(context: &Context, zone: Zone) -> Result<Zone, Refusal> {
     let view = context.latest();
     let stored = view.zones.get(&zone.name);
     if view.settings.strict_admission && stored.is_none_or(|stored| *stored.0 != zone) {
-        reject_warnings(&lints::zone_warnings(&zone))?;
+        fail_on_warnings(&lints::zone_warnings(&zone))?;
     }
     Ok(zone)
 }
 
-pub(crate) fn admit_resource(context: &Context, resource: Resource) -> Result<Resource, Refusal> {
+pub(crate) fn enforce_resource_lints(
+    context: &Context,
+    resource: Resource,
+) -> Result<Resource, Refusal> {
     let view = context.latest();
     let stored = view.resources.get(&resource.key());
     // On-call must be able to silence an external alert, whose name no lint knows.
@@ -46,12 +52,12 @@ pub(crate) fn admit_resource(context: &Context, resource: Resource) -> Result<Re
         && resource.spec.kind() != ResourceKind::Silence
         && stored.is_none_or(|stored| stored.spec != resource.spec)
     {
-        reject_warnings(&lints::matcher_value_warnings(&resource))?;
+        fail_on_warnings(&lints::matcher_value_warnings(&resource))?;
     }
     Ok(resource)
 }
 
-fn reject_warnings(warnings: &[String]) -> Result<(), Refusal> {
+fn fail_on_warnings(warnings: &[String]) -> Result<(), Refusal> {
     if warnings.is_empty() {
         return Ok(());
     }

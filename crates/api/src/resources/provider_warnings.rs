@@ -9,12 +9,13 @@ use holdfast_types::{DnsName, ResourceName, ServiceId};
 
 /// Returns a warning for each provider at which a service gives up its name.
 pub(crate) fn for_service(view: &View, service: &Service) -> Vec<String> {
-    let former = stored_name(view, service).filter(|name| Some(*name) != external_name(service));
+    let former =
+        stored_external_name(view, service).filter(|name| Some(*name) != external_name(service));
     former.map(|name| orphaned_name_warnings(view, &service.id, name)).unwrap_or_default()
 }
 
 /// Returns a warning for each provider that keeps the records of a deleted service.
-pub(crate) fn for_deleted_service(view: &View, id: &ServiceId) -> Vec<String> {
+pub(crate) fn service_deletion_warnings(view: &View, id: &ServiceId) -> Vec<String> {
     let name = view.services.get(id).and_then(|service| external_name(&service.spec));
     name.map(|name| orphaned_name_warnings(view, id, name)).unwrap_or_default()
 }
@@ -33,7 +34,8 @@ fn orphaned_name_warnings(view: &View, id: &ServiceId, name: &DnsName) -> Vec<St
 ///
 /// A cluster without any provider serves its external services through proxies.
 pub(crate) fn lacks_provider(view: &View, service: &Service) -> bool {
-    let new = external_name(service).filter(|name| Some(*name) != stored_name(view, service));
+    let new =
+        external_name(service).filter(|name| Some(*name) != stored_external_name(view, service));
     let mut providers = DnsProvider::all(&view.resources).peekable();
     providers.peek().is_some()
         && new.is_some_and(|name| providers.all(|(_, provider)| !name.is_within(&provider.zone)))
@@ -52,23 +54,23 @@ pub(crate) fn for_resource(view: &View, resource: &Resource) -> Vec<String> {
                 && name.is_within(&applied.zone)
                 && !stored.zone.is_within(&applied.zone)
         };
-        warnings.extend(provider_orphans_warning(view, key, stored, &is_orphaned));
+        warnings.extend(unmanaged_names_warning(view, key, stored, &is_orphaned));
     }
     warnings
 }
 
 /// Returns a warning if the deleted resource is a provider that writes names.
-pub(crate) fn for_deleted_resource(view: &View, key: &ResourceKey) -> Vec<String> {
+pub(crate) fn resource_deletion_warnings(view: &View, key: &ResourceKey) -> Vec<String> {
     if key.kind != ResourceKind::DnsProvider {
         return Vec::new();
     }
     DnsProvider::all(&view.resources)
         .filter(|(name, provider)| **name == key.name && !provider.dry_run)
-        .filter_map(|(name, provider)| provider_orphans_warning(view, name, provider, &|_| true))
+        .filter_map(|(name, provider)| unmanaged_names_warning(view, name, provider, &|_| true))
         .collect()
 }
 
-fn provider_orphans_warning(
+fn unmanaged_names_warning(
     view: &View,
     key: &ResourceName,
     provider: &DnsProvider,
@@ -94,6 +96,6 @@ fn external_name(service: &Service) -> Option<&DnsName> {
     (dns.external && !ServiceDns::is_placeholder(&dns.name)).then_some(&dns.name)
 }
 
-fn stored_name<'a>(view: &'a View, service: &Service) -> Option<&'a DnsName> {
+fn stored_external_name<'a>(view: &'a View, service: &Service) -> Option<&'a DnsName> {
     external_name(&view.services.get(&service.id)?.spec)
 }

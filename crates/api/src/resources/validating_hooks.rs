@@ -52,7 +52,7 @@ impl ProposedChange<'_> {
         }
     }
 
-    fn is_stored(self, view: &View) -> bool {
+    fn matches_stored_state(self, view: &View) -> bool {
         match self {
             Self::Service(new) => {
                 view.services.get(&new.id).is_some_and(|old| *old.declared() == *new)
@@ -146,7 +146,7 @@ impl ValidationContext<'_> {
         let Self { context, actor, .. } = *self;
         // The hook may just have been removed through another agent.
         let view = context.dry_run_view(self.session, self.within).await?;
-        if proposed.is_stored(&view) {
+        if proposed.matches_stored_state(&view) {
             return Ok(());
         }
         let (method, command) = proposed.command();

@@ -31,7 +31,7 @@ use tonic::{Code, Request, Status};
 
 use crate::access::emergency::EmergencyReceipt;
 use crate::audit::attester::Attester;
-use crate::resources::dry_run::{DedicatedThread, SessionRef};
+use crate::resources::dry_run::{DedicatedThreadMarker, SessionRef};
 use crate::server::bearer::{AUTHORIZATION, BearerAuth, INVALID_TOKEN};
 use crate::server::client_certificate::ClientCertificate;
 use crate::server::connections::Origin;
@@ -144,7 +144,7 @@ impl<T> Call<T> {
         let receipt = request.extensions().get::<EmergencyReceipt>().cloned().unwrap_or_default();
         let mut session = SessionRef::read(request.metadata())?;
         if let Some(session) = &mut session {
-            session.may_block = request.extensions().get::<DedicatedThread>().is_some();
+            session.may_block = request.extensions().get::<DedicatedThreadMarker>().is_some();
         }
         Ok(Self { caller, within, note, intent, receipt, session, body: request.into_inner() })
     }

@@ -41,7 +41,7 @@ pub(crate) fn no_data_refusal() -> Refusal {
     )
 }
 
-fn needs_data(request: &Request<Body>) -> bool {
+fn needs_cluster_data(request: &Request<Body>) -> bool {
     if request.headers().get(GROUP_METADATA).is_some_and(|group| group != GLOBAL_NAME) {
         return true;
     }
@@ -49,26 +49,26 @@ fn needs_data(request: &Request<Body>) -> bool {
     method.is_some_and(|method| !SERVED_WHILE_EMPTY.iter().any(|served| method.starts_with(served)))
 }
 
-/// Adds [`EmptyAgent`] for the global group.
+/// Adds [`RequireDataService`] for the global group.
 #[derive(Clone)]
-pub(crate) struct EmptyAgentLayer(pub(crate) Arc<dyn Consensus>);
+pub(crate) struct RequireDataLayer(pub(crate) Arc<dyn Consensus>);
 
-impl<S> Layer<S> for EmptyAgentLayer {
-    type Service = EmptyAgent<S>;
+impl<S> Layer<S> for RequireDataLayer {
+    type Service = RequireDataService<S>;
 
-    fn layer(&self, inner: S) -> EmptyAgent<S> {
-        EmptyAgent { inner, group: Arc::clone(&self.0) }
+    fn layer(&self, inner: S) -> RequireDataService<S> {
+        RequireDataService { inner, group: Arc::clone(&self.0) }
     }
 }
 
 /// A service that is unavailable while the group waits for its data.
 #[derive(Clone)]
-pub(crate) struct EmptyAgent<S> {
+pub(crate) struct RequireDataService<S> {
     inner: S,
     group: Arc<dyn Consensus>,
 }
 
-impl<S> Service<Request<Body>> for EmptyAgent<S>
+impl<S> Service<Request<Body>> for RequireDataService<S>
 where
     S: Service<Request<Body>, Response = Response<Body>>,
     S::Error: Send + 'static,
@@ -82,7 +82,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if self.group.awaits_data() && needs_data(&request) {
+        if self.group.awaits_data() && needs_cluster_data(&request) {
             return Either::Right(Box::pin(ready(Ok(Status::from(no_data_refusal()).into_http()))));
         }
         Either::Left(self.inner.call(request))

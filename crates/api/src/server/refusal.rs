@@ -248,7 +248,7 @@ impl From<Rejection> for Refusal {
                 format!("{name} does not exist, so it has no revision {expected}")
             }
             Rejection::NotFound { kind, .. } if kind == "pause" => {
-                missing_pause_message(rejection.missing_pause_scope())
+                pause_not_found_message(rejection.missing_pause_scope())
             }
             _ => rejection.to_string(),
         };
@@ -288,7 +288,7 @@ fn override_advice(cause: Option<RefusalCause>) -> &'static str {
 }
 
 /// Says that a pause does not exist.
-fn missing_pause_message(scope: Option<&str>) -> String {
+fn pause_not_found_message(scope: Option<&str>) -> String {
     match scope {
         Some(part) => format!("{part} is not paused individually"),
         None => "the cluster as a whole is not paused".to_owned(),

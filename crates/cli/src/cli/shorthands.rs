@@ -138,7 +138,7 @@ fn expand_noun_first<'a>(
     action: &'a str,
     names: &[&'a str],
 ) -> Option<Vec<&'a str>> {
-    match with_first_subcommand(root, noun, &[action, canonical_verb(action)]) {
+    match append_matching_subcommand(root, noun, &[action, canonical_verb(action)]) {
         Some(start) => Some([&start[..], names].concat()),
         // `drill rollback NAME` may mean the drill's run, and must not revert its definition.
         None if action == "rollback" && !matches!(noun, "service" | "zone") => None,
@@ -155,7 +155,7 @@ fn command_for<'a>(
 ) -> Option<Vec<&'a str>> {
     let is_resource = noun.parse::<Kind>().is_ok();
     let start = match (action, noun) {
-        ("create", _) if is_resource => with_first_subcommand(root, noun, &["create", "add"])?,
+        ("create", _) if is_resource => append_matching_subcommand(root, noun, &["create", "add"])?,
         ("start", "maintenance" | "silence" | "freeze") => vec![noun, "add"],
         ("stop", "maintenance" | "silence" | "freeze") => vec![noun, "end"],
         ("test", "receiver") => vec!["alert", "test-receiver"],
@@ -165,14 +165,14 @@ fn command_for<'a>(
         (_, "notification") => vec!["alert", "notifications"],
         (_, "record") => vec!["dns", "dump"],
         (_, "events" | "status") => vec![noun],
-        _ if names.is_empty() => with_first_subcommand(root, noun, &["list", "show"])?,
-        _ => with_first_subcommand(root, noun, &["show", "list"])?,
+        _ if names.is_empty() => append_matching_subcommand(root, noun, &["list", "show"])?,
+        _ => append_matching_subcommand(root, noun, &["show", "list"])?,
     };
     Some([&start[..], names].concat())
 }
 
 /// `command` with the first of `candidates` that is one of its subcommands.
-fn with_first_subcommand<'a>(
+fn append_matching_subcommand<'a>(
     root: &Command,
     command: &'a str,
     candidates: &[&'a str],

@@ -39,8 +39,9 @@ fn suggest_for_words(root: &Command, words: &[&str]) -> Option<String> {
                 suggest_for_object(canonical_verb(action), canonical_noun(root, object)?, name)
             };
             let known = attempt(*first, *second).or_else(|| attempt(*second, *first));
-            return known
-                .or_else(|| rest.is_empty().then(|| suggest_with_kind(first, second)).flatten());
+            return known.or_else(|| {
+                rest.is_empty().then(|| suggest_missing_kind(first, second)).flatten()
+            });
         }
         _ => return None,
     };
@@ -52,7 +53,7 @@ fn needs_no_quotes(word: &str) -> bool {
 }
 
 /// Adds the likely kind to a line such as `delete shop`.
-fn suggest_with_kind(action: &str, name: &str) -> Option<String> {
+fn suggest_missing_kind(action: &str, name: &str) -> Option<String> {
     let action = canonical_verb(action);
     let takes_kind = matches!(action, "delete" | "rollback" | "get" | "edit" | "history");
     let kind = if name.contains('.') { "zone" } else { "service" };

@@ -13,14 +13,14 @@ const PROGRAM: &str = "holdfast ";
 const HISTORY_COMMANDS: [&str; 3] = ["diff", "history", "rollback"];
 
 /// Adds `--in` to advice, according to the group that answered.
-pub(crate) trait GroupAdvice {
+pub(crate) trait GroupFlagHint {
     /// Advice whose commands reach the group that answered.
     fn aim(&self, advice: &str) -> String;
     /// A failure whose next step minds the groups.
     fn advise(&self, command: &str, failure: Failure) -> Failure;
 }
 
-impl GroupAdvice for GroupHints {
+impl GroupFlagHint for GroupHints {
     fn aim(&self, advice: &str) -> String {
         let mut pieces = advice.split(PROGRAM);
         let mut text = pieces.next().unwrap_or_default().to_owned();

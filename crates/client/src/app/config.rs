@@ -64,7 +64,7 @@ impl Config {
                 "set HOLDFAST_CONTEXT to a context file, or HOLDFAST_ENDPOINT to HOST:PORT",
             ));
         }
-        let security = self.security()?;
+        let security = self.transport_security()?;
         for member in &members {
             check_address(member)?;
             check_plaintext(member, &security)?;
@@ -78,7 +78,7 @@ impl Config {
         cert.as_deref().or(ca.as_deref()).map(Store::beside).unwrap_or_default()
     }
 
-    fn security(&self) -> Result<Security, Failure> {
+    fn transport_security(&self) -> Result<Security, Failure> {
         if self.context.plaintext {
             return Ok(Security::Plaintext);
         }

@@ -28,7 +28,7 @@ impl Client {
         Self { roster: Arc::clone(&refresher.roster), ..self }
     }
 
-    pub(crate) fn for_background_refresh(self, roster: Arc<SharedRoster>) -> Self {
+    pub(crate) fn clone_for_background_refresh(self, roster: Arc<SharedRoster>) -> Self {
         Self { roster, is_background: true, ..self.of_all_groups() }
     }
 
@@ -43,7 +43,7 @@ impl Client {
 
     /// The member that answered last.
     pub fn last_asked(&self) -> String {
-        self.addresses_from_preferred().into_iter().next().unwrap_or_default()
+        self.addresses_preferred_first().into_iter().next().unwrap_or_default()
     }
 
     /// Asks this member first from now on, if it is one of those addressed.
@@ -55,13 +55,13 @@ impl Client {
 
     /// Begins with the next member from now on, where the one that answered last has failed since.
     pub fn pass_over(&self) {
-        if let Some(next) = self.addresses_from_preferred().get(1) {
+        if let Some(next) = self.addresses_preferred_first().get(1) {
             self.prefer(next);
         }
     }
 
     /// All addresses, starting at the preferred one.
-    fn addresses_from_preferred(&self) -> Vec<String> {
+    fn addresses_preferred_first(&self) -> Vec<String> {
         let mut all = self.members();
         let preferred = self.preferred.lock();
         let first = all.iter().position(|one| Some(one) == preferred.as_ref());
@@ -71,7 +71,7 @@ impl Client {
 
     /// The order of one call: the preferred agent, then the configured, discovered and demoted ones.
     fn order(&self) -> Vec<String> {
-        let mut all = self.addresses_from_preferred();
+        let mut all = self.addresses_preferred_first();
         let roster = self.roster.lock();
         if let Some((_, others)) = all.split_first_mut() {
             others.sort_by_key(|one| {
@@ -86,7 +86,7 @@ impl Client {
     }
 
     /// The number of agents among which this one divides the remaining time, itself included.
-    pub(super) fn agents_sharing_deadline(
+    pub(super) fn count_agents_sharing_deadline(
         &self,
         address: &str,
         untried: &VecDeque<String>,

@@ -48,7 +48,7 @@ impl Member {
     pub fn new(address: &str, security: &Security) -> Result<Self, Failure> {
         let line = Arc::new(Mutex::new(connect(address, security)?));
         if let Security::Mutual(files) = security {
-            files.close_on_change(&line);
+            files.close_connection_on_change(&line);
         }
         Ok(Self { address: address.to_owned(), line, is_verified: Arc::default() })
     }

@@ -371,7 +371,7 @@ async fn silent_discovered_members_do_not_delay_the_retry_of_a_lease() {
     let mut client = Client::new(connection, RequestId(7), hour).expect("usable");
     client.roster.lock().discovered = vec![hanging.local_addr().expect("bound").to_string()];
     let discovered = client.roster.lock().discovered.clone().into();
-    assert_eq!(client.agents_sharing_deadline(&client.last_asked(), &discovered), 1);
+    assert_eq!(client.count_agents_sharing_deadline(&client.last_asked(), &discovered), 1);
     client.hurry(hour);
     let message = pb::GetStatusRequest::default();
     let asked = rpc!(client.call_idempotent("renew"), status.get_status(message));

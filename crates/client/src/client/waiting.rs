@@ -46,7 +46,7 @@ impl NoteThrottle {
 
 /// Who repeats a request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum RequestSender {
+enum CallerKind {
     /// It reports an unreachable cluster at once, and waits for a quota.
     Command,
     /// It always waits for the cluster, skips busy agents, and prints nothing.
@@ -78,7 +78,7 @@ impl Client {
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<Answer<T>, Failure> {
-        self.retry_across_agents(what, attempt, RequestSender::Command).await
+        self.retry_across_agents(what, attempt, CallerKind::Command).await
     }
 
     /// Repeats an application's request while the cluster is unavailable, until its deadline.
@@ -87,16 +87,16 @@ impl Client {
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
     ) -> Result<Answer<T>, Failure> {
-        self.retry_across_agents(what, attempt, RequestSender::Application).await
+        self.retry_across_agents(what, attempt, CallerKind::Application).await
     }
 
     async fn retry_across_agents<T>(
         &self,
         what: &str,
         attempt: impl AsyncFn(Channel) -> Result<Response<T>, Status>,
-        sender: RequestSender,
+        sender: CallerKind,
     ) -> Result<Answer<T>, Failure> {
-        let is_command = sender == RequestSender::Command;
+        let is_command = sender == CallerKind::Command;
         let mut open = None;
         loop {
             let failure = match self.ask_each(what, &attempt, open.is_some() || !is_command).await {

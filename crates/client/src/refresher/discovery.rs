@@ -43,15 +43,15 @@ struct StoredDiscovery {
 }
 
 impl StoredDiscovery {
-    fn is_from_member(&self, report: &Report) -> bool {
+    fn is_report_from_member(&self, report: &Report) -> bool {
         let cluster = &self.roster.cluster;
         let is_ours = cluster.is_empty() || *cluster == report.cluster;
         is_ours && !report.dismissed && !report.members.is_empty()
     }
 
     /// Whether a report may replace what is known.
-    fn is_current(&self, report: &Report) -> bool {
-        self.is_from_member(report) && report.quorum && log_position(report) >= self.position
+    fn is_report_current(&self, report: &Report) -> bool {
+        self.is_report_from_member(report) && report.quorum && log_position(report) >= self.position
     }
 
     /// The addresses whose status a list of members leaves open: new ones, and unlisted ones.
@@ -74,13 +74,14 @@ impl StoredDiscovery {
         let listed = addresses(report);
         let is_disputed = probes.iter().any(|(address, other)| {
             let is_omitted = !listed.contains(address) && addresses(other).contains(address);
-            is_omitted && self.is_current(other) && other.generation >= report.generation
+            is_omitted && self.is_report_current(other) && other.generation >= report.generation
         });
         if is_disputed {
             return false;
         }
         self.roster.cluster.clone_from(&report.cluster);
-        let responds = |one: &String| probes.get(one).is_some_and(|it| self.is_from_member(it));
+        let responds =
+            |one: &String| probes.get(one).is_some_and(|it| self.is_report_from_member(it));
         let discovered = listed
             .iter()
             .filter(|one| !configured.contains(one))
@@ -162,7 +163,7 @@ impl Discovery {
         let client = round.client.apart();
         let asked = client.call_idempotent("list the members", async |channel| {
             let response = client.describe(channel).await?;
-            match self.known.is_current(response.get_ref()) {
+            match self.known.is_report_current(response.get_ref()) {
                 true => Ok(response),
                 false => Err(Status::unavailable(STALE_MEMBERS_ERROR)),
             }
@@ -238,7 +239,9 @@ mod tests {
         let mut asked = known.addresses_to_verify(&configured, &addresses(report));
         asked.retain(|one| words(reachable).contains(one));
         let probes = asked.into_iter().map(|one| (one, report.clone())).collect();
-        assert!(known.is_current(report) && known.adopt_report(&configured, report, &probes));
+        assert!(
+            known.is_report_current(report) && known.adopt_report(&configured, report, &probes)
+        );
         known.roster.addresses(&configured).join(" ")
     }
 
@@ -271,7 +274,7 @@ mod tests {
             report(99, ""),
             report(3, "a"),
         ] {
-            assert!(!known.is_current(&other), "{other:?}");
+            assert!(!known.is_report_current(&other), "{other:?}");
         }
         let probes = BTreeMap::from([("b".to_owned(), ours)]);
         assert!(

@@ -128,7 +128,7 @@ impl Renewal {
         let offered = CertificateFacts::all_in(response.authorities.as_bytes(), "the response");
         let offered = offered.unwrap_or_default();
         let bundle = next_trust_bundle(&material, &offered);
-        if bundle != material.authorities() && !self.files.is_beside_ca_key() {
+        if bundle != material.authorities() && !self.files.is_in_ca_directory() {
             round.signal_change();
             let new =
                 Vec::from_iter(bundle.iter().filter(|one| !material.authorities().contains(one)));

@@ -49,7 +49,7 @@ pub(super) async fn add(visit: &Visit<'_>) -> Action {
     }
 }
 
-fn pool_lines(form: &Query) -> impl Iterator<Item = &str> {
+fn pool_field_lines(form: &Query) -> impl Iterator<Item = &str> {
     form.get("pools").lines().map(str::trim).filter(|line| !line.is_empty())
 }
 
@@ -59,7 +59,7 @@ fn command(form: &Query) -> CommandLine {
     if !form.get("external").is_empty() {
         line = line.flag("external");
     }
-    pool_lines(form)
+    pool_field_lines(form)
         .fold(line, |line, pool| line.option("pool", pool))
         .option("check", form.get("check"))
         .option("reason", form.get("reason"))
@@ -80,7 +80,7 @@ fn parse_form(form: &Query) -> Result<NewService, Problem> {
         id: parse_field("Service name", form.get("name"))?,
         dns,
         external,
-        pools: pool_lines(form)
+        pools: pool_field_lines(form)
             .map(|line| parse_field("Pools", line))
             .collect::<Result<Vec<_>, _>>()?,
         check: parse_field("Health check", form.or("check", DEFAULT_CHECK))?,

@@ -120,8 +120,8 @@ async fn plan(
         response => response?,
     };
     let change = Description::of(&id, &dry_run)?;
-    let writer = change.awaited_writer(&data.now);
-    let must_write = change.needs_write(&data.now, lasting);
+    let writer = change.writer_pool_to_await(&data.now);
+    let must_write = change.needs_request(&data.now, lasting);
     let api = data.api;
     let send = async move {
         if must_write {

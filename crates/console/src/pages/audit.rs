@@ -177,7 +177,7 @@ async fn newest_records_panel(visit: &Visit<'_>, title: &str, all: &Gathered<Rec
 }
 
 /// Returns the change of a record, if it was requested. The record does not say by what.
-fn requested_move(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged> {
+fn requested_traffic_change(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged> {
     match record.event.as_ref()?.event.as_ref()? {
         Event::SelectionChanged(change) if change.cause() == pb::Cause::Ordered => Some(change),
         _ => None,
@@ -187,7 +187,7 @@ fn requested_move(record: &pb::AuditRecord) -> Option<&pb::SelectionChanged> {
 async fn moved_services(visit: &Visit<'_>, records: &[&pb::AuditRecord]) -> Vec<pb::ServiceLine> {
     let ids: Vec<String> = records
         .iter()
-        .filter(|it| requested_move(it).is_some())
+        .filter(|it| requested_traffic_change(it).is_some())
         .map(|it| it.service.clone())
         .collect();
     if ids.is_empty() {
@@ -206,7 +206,7 @@ pub(super) fn entry_with_cause(
 ) -> Entry {
     let mut entry = entry(record, now_ms);
     let known = lines.iter().find_map(|line| summary::move_caused_by_override(line, record));
-    if let Some((change, known)) = requested_move(record).zip(known) {
+    if let Some((change, known)) = requested_traffic_change(record).zip(known) {
         entry.text = describe_move_with_cause(&record.service, change, &known.text);
     }
     entry

@@ -15,7 +15,7 @@ use holdfast_oidc::{OidcError, SignInSecrets, random_secret};
 use url::form_urlencoded::Serializer;
 
 use super::sessions::cookie_deletion_headers;
-use super::{ConsoleIssuer, SharedConsole, cookie, set_cookies};
+use super::{ConsoleIssuer, SharedConsole, cookie, set_cookie_headers};
 use crate::browser::cookies;
 use crate::query::Query;
 
@@ -217,7 +217,7 @@ impl SharedConsole {
             Ok(mut parts) => {
                 self.end_session(&head.headers).await;
                 parts.extend(cookie_deletion_headers(&head.headers, parts.len()));
-                (used, set_cookies(parts), Redirect::to(&target)).into_response()
+                (used, set_cookie_headers(parts), Redirect::to(&target)).into_response()
             }
             Err(error) => (used, Notice::of_error(&error, &target)).into_response(),
         }

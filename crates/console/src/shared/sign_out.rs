@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use super::sessions::cookie_deletion_headers;
-use super::{Session, SessionHost, SharedConsole, set_cookies};
+use super::{Session, SessionHost, SharedConsole, set_cookie_headers};
 
 /// The most sign-outs that an agent remembers by itself, and so the most that wait for a quorum.
 const MAX_SIGN_OUTS: usize = 2048;
@@ -46,7 +46,7 @@ impl EndedSessions {
 impl SharedConsole {
     pub(super) async fn sign_out(&self, headers: &HeaderMap) -> Response {
         self.end_session(headers).await;
-        (set_cookies(cookie_deletion_headers(headers, 0)), Redirect::to("/auth/signed-out"))
+        (set_cookie_headers(cookie_deletion_headers(headers, 0)), Redirect::to("/auth/signed-out"))
             .into_response()
     }
 

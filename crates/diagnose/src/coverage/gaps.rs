@@ -55,7 +55,7 @@ impl Criterion {
     }
 
     /// Returns `true` if it applies only to services that declare such a target.
-    pub fn is_explicit_target(self) -> bool {
+    pub fn requires_declared_target(self) -> bool {
         matches!(self, Self::RecoveryTime | Self::Redundancy | Self::AntiAffinity)
     }
 }
@@ -109,7 +109,7 @@ pub(super) fn assess_with_dependencies<'a>(
             (Criterion::SecondRegion, check_second_region(service)),
             (Criterion::Owner, check_owner(service)),
             (Criterion::Runbook, check_runbook(service, inventory)),
-            (Criterion::Objective, check_objective(service, inventory)),
+            (Criterion::Objective, check_has_slo(service, inventory)),
             (Criterion::Drill, check_drill(service, inventory)),
             (Criterion::Dependencies, check_dependencies(service, inventory, declared)),
             (Criterion::Plan, inventory.preparation.check_plan(service)),
@@ -227,7 +227,7 @@ fn check_runbook(service: &Service, inventory: &Inventory) -> Outcome {
     }
 }
 
-fn check_objective(service: &Service, inventory: &Inventory) -> Outcome {
+fn check_has_slo(service: &Service, inventory: &Inventory) -> Outcome {
     match inventory.with_slo.as_ref().filter(|_| !is_best_effort(service.dns.tier)) {
         None => Outcome::NotApplicable,
         Some(with_slo) if with_slo.contains(&service.id) => Outcome::Met,

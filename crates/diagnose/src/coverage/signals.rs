@@ -56,7 +56,11 @@ impl Signals {
             signals.budgets =
                 signals.value_or_mark_unchecked("SLA budgets", budgets).unwrap_or_default();
         }
-        if inventory.services.iter().any(|(service, _)| job_checks(service).next().is_some()) {
+        if inventory
+            .services
+            .iter()
+            .any(|(service, _)| periodic_job_checks(service).next().is_some())
+        {
             let alerts = facts.alerts().await.map(<[_]>::to_vec);
             signals.current_alerts =
                 signals.value_or_mark_unchecked("periodic jobs", alerts).unwrap_or_default();
@@ -124,7 +128,7 @@ pub(super) fn findings(inventory: &Inventory) -> Vec<BacklogCandidate> {
     let Inventory { signals, now, .. } = inventory;
     let at_risk = signals.budgets.iter().filter_map(|budget| sla_at_risk(budget, inventory));
     let mut found: Vec<BacklogCandidate> = at_risk.collect();
-    found.extend(late_jobs(inventory));
+    found.extend(overdue_job_findings(inventory));
     let tasks = follow_ups::open_tasks(&signals.incidents, now.0);
     for open in tasks.iter().filter(|open| open.overdue_ms.is_some()) {
         let services = open.incident.services.iter().filter_map(|id| id.parse().ok()).collect();
@@ -154,16 +158,16 @@ pub(super) fn findings(inventory: &Inventory) -> Vec<BacklogCandidate> {
 }
 
 /// Returns the checks that watch periodic jobs, such as backups, with their TTLs.
-fn job_checks(service: &Service) -> impl Iterator<Item = (&CheckName, Duration)> {
+fn periodic_job_checks(service: &Service) -> impl Iterator<Item = (&CheckName, Duration)> {
     service.checks.iter().filter_map(|check| Some((&check.name, check.stored_heartbeat_ttl()?)))
 }
 
-fn late_jobs(inventory: &Inventory) -> Vec<BacklogCandidate> {
+fn overdue_job_findings(inventory: &Inventory) -> Vec<BacklogCandidate> {
     let alerts = &inventory.signals.current_alerts;
     let mut found = Vec::new();
     for (service, _) in &inventory.services {
         let id = &service.id;
-        for (check, ttl) in job_checks(service) {
+        for (check, ttl) in periodic_job_checks(service) {
             let key =
                 AlertKey::new(AlertFamily::ServiceDegraded.label(), &format!("{id}:check:{check}"));
             if alerts.iter().any(|alert| alert.key == key.as_str() && alert.ended_at_ms.is_none()) {

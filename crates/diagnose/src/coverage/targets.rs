@@ -86,7 +86,7 @@ impl<'a> Graph<'a> {
     }
 
     /// Returns the highest availability that a service promises for itself.
-    fn highest_target(&self, service: &ServiceId) -> Option<Percent> {
+    fn highest_availability_target(&self, service: &ServiceId) -> Option<Percent> {
         let own = self.objectives.get(service)?.iter().filter(|objective| {
             objective.slo.indicator != Indicator::Latency && objective.journey_name().is_none()
         });
@@ -102,7 +102,7 @@ impl<'a> Graph<'a> {
             let Some(dependant) = self.services.get(id).copied() else { continue };
             let hard = dependant.context.depends_on.iter().filter(|needed| !needed.soft);
             for needed in hard.map(|needed| &needed.service).filter(|id| seen.insert(*id)) {
-                if let Some(target) = self.highest_target(needed) {
+                if let Some(target) = self.highest_availability_target(needed) {
                     found.insert(needed, target);
                 } else {
                     open.push(needed);
@@ -137,7 +137,8 @@ impl<'a> Graph<'a> {
     fn achievable_availability(&self, journey: &'a Journey) -> f64 {
         let mut dependants: BTreeMap<(&ServiceId, Percent), Vec<usize>> = BTreeMap::new();
         for (index, id) in journey.services.iter().enumerate() {
-            let own = self.highest_target(id).map(|target| BTreeMap::from([(id, target)]));
+            let own =
+                self.highest_availability_target(id).map(|target| BTreeMap::from([(id, target)]));
             for needed in own.unwrap_or_else(|| self.upstreams(id)) {
                 dependants.entry(needed).or_default().push(index);
             }

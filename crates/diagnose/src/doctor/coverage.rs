@@ -36,7 +36,7 @@ fn findings(inventory: &Inventory) -> Vec<Finding> {
     let mut others = Vec::new();
     for (criterion, (first, gap, count)) in kinds {
         let more = if count > 1 { format!(" and {} more", count - 1) } else { String::new() };
-        if criterion.is_explicit_target() {
+        if criterion.requires_declared_target() {
             let like = if count > 1 {
                 format!("; also affects {}", humanize::count(count - 1, "other service"))
             } else {

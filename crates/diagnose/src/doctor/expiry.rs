@@ -38,7 +38,7 @@ pub(super) async fn check(facts: &Facts, survey: &Survey) -> Vec<Finding> {
     }
     let nodes = survey.members.iter().filter_map(Member::node);
     for ca in nodes.flat_map(|node| &node.authorities) {
-        if warning_threshold(ca.expires_at_ms.saturating_sub(now)).is_some() {
+        if expiry_warning_threshold(ca.expires_at_ms.saturating_sub(now)).is_some() {
             reported.push(Credential::Ca(&ca.holder).alert_key());
         }
     }
@@ -62,13 +62,13 @@ fn finding_from_alert(alert: &pb::Alert, reported: &[AlertKey]) -> Option<Findin
     })
 }
 
-fn warning_threshold(remaining_ms: u64) -> Option<(u64, Level, &'static str)> {
+fn expiry_warning_threshold(remaining_ms: u64) -> Option<(u64, Level, &'static str)> {
     EXPIRY_THRESHOLDS.into_iter().find(|(days, ..)| remaining_ms < days * DAY_MS)
 }
 
 /// Reports a credential that expires soon. `remedy` is the command that renews it.
 pub(super) fn expiry_finding(subject: &str, remaining_ms: u64, remedy: &str) -> Option<Finding> {
-    let (_, level, when) = warning_threshold(remaining_ms)?;
+    let (_, level, when) = expiry_warning_threshold(remaining_ms)?;
     let text = match remaining_ms {
         0 => format!("{subject} has expired"),
         _ => format!("{subject} expires in {}", humanize::duration(remaining_ms)),

@@ -29,8 +29,8 @@ pub(super) async fn check(facts: &Facts, survey: &Survey) -> Vec<Finding> {
     }];
     let nodes: Vec<&pb::Node> =
         survey.responses().filter_map(|(_, answer)| answer.node.as_ref()).collect();
-    if !probes_only_its_region(facts, &survey.cluster).await {
-        let mut finding = check_anchors(members, &nodes);
+    if !is_probing_region_local(facts, &survey.cluster).await {
+        let mut finding = check_isolation_anchors(members, &nodes);
         if GroupId(survey.cluster.group).is_regional()
             && let Some(next) = finding.as_mut().and_then(|finding| finding.next.as_mut())
         {
@@ -48,7 +48,7 @@ pub(super) async fn check(facts: &Facts, survey: &Survey) -> Vec<Finding> {
 }
 
 /// Such a region group needs no anchors: it is meant to keep deciding while it is cut off.
-async fn probes_only_its_region(facts: &Facts, group: &pb::GetClusterResponse) -> bool {
+async fn is_probing_region_local(facts: &Facts, group: &pb::GetClusterResponse) -> bool {
     let Some(member) = group.members.first().filter(|_| GroupId(group.group).is_regional()) else {
         return false;
     };
@@ -80,7 +80,7 @@ fn silent_anchors(node: &pb::Node) -> Option<Finding> {
 }
 
 /// A region with most votes needs anchors to distinguish its own isolation from failing endpoints.
-fn check_anchors(members: &[pb::Member], nodes: &[&pb::Node]) -> Option<Finding> {
+fn check_isolation_anchors(members: &[pb::Member], nodes: &[&pb::Node]) -> Option<Finding> {
     let voters: Vec<&str> =
         members.iter().filter(|member| member.voter).map(|member| member.region.as_str()).collect();
     let votes = |region: &str| voters.iter().filter(|other| **other == region).count();
@@ -128,15 +128,16 @@ mod tests {
         let held = node("a2", Some(1));
         let old = node("a3", None);
         let nodes = [&bare, &held, &old];
-        let found = check_anchors(&[member("eu"), member("eu")], &nodes).expect("a1 has none");
+        let found =
+            check_isolation_anchors(&[member("eu"), member("eu")], &nodes).expect("a1 has none");
         assert!(found.text.starts_with("a1 cannot tell"), "{found:?}");
         let of = |regions: &[&str]| regions.iter().map(|region| member(region)).collect::<Vec<_>>();
-        assert!(check_anchors(&of(&["eu", "eu", "us"]), &nodes).is_some());
+        assert!(check_isolation_anchors(&of(&["eu", "eu", "us"]), &nodes).is_some());
         assert!(
-            check_anchors(&of(&["eu", "eu", "eu", "us", "ap"]), &nodes).is_some(),
+            check_isolation_anchors(&of(&["eu", "eu", "eu", "us", "ap"]), &nodes).is_some(),
             "eu decides alone"
         );
-        assert_eq!(check_anchors(&of(&["eu", "us", "ap"]), &nodes), None);
-        assert_eq!(check_anchors(&[member("eu")], &nodes[1..]), None);
+        assert_eq!(check_isolation_anchors(&of(&["eu", "us", "ap"]), &nodes), None);
+        assert_eq!(check_isolation_anchors(&[member("eu")], &nodes[1..]), None);
     }
 }

@@ -13,7 +13,7 @@ pub(super) fn check(answer: &pb::GetRetentionResponse) -> Vec<Finding> {
     let Some(retention) = &answer.retention else { return Vec::new() };
     let streams = retention.streams.iter().zip(&answer.lags);
     let mut found: Vec<Finding> = streams
-        .map(|(cursor, lag)| check_stream(cursor, lag, !retention.rules.is_empty()))
+        .map(|(cursor, lag)| check_audit_stream(cursor, lag, !retention.rules.is_empty()))
         .collect();
     if !retention.problem.is_empty() {
         let text = format!("old audit records are not pruned: {}", retention.problem);
@@ -26,7 +26,7 @@ pub(super) fn check(answer: &pb::GetRetentionResponse) -> Vec<Finding> {
     found
 }
 
-fn check_stream(cursor: &pb::StreamCursor, lag: &pb::StreamLag, prunes: bool) -> Finding {
+fn check_audit_stream(cursor: &pb::StreamCursor, lag: &pb::StreamLag, prunes: bool) -> Finding {
     let name = &cursor.name;
     if cursor.problem.is_empty() && lag.age_ms < MAX_STREAM_LAG_MS {
         return Finding::ok(
@@ -70,7 +70,11 @@ mod tests {
                 problem: problem.into(),
                 rewinds: 0,
             };
-            check_stream(&cursor, &pb::StreamLag { name: "siem".into(), records: 3, age_ms }, true)
+            check_audit_stream(
+                &cursor,
+                &pb::StreamLag { name: "siem".into(), records: 3, age_ms },
+                true,
+            )
         };
         assert_eq!(
             judged("", 900),

@@ -12,7 +12,7 @@ const CHECK: &str = "dnssec";
 
 pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
     match facts.zones().await {
-        Ok(zones) => ds_findings(zones),
+        Ok(zones) => ds_record_findings(zones),
         Err(failure) if failure.is_denied() => vec![Finding::denied(CHECK, Verb::Read)],
         Err(failure) => {
             let text = format!("the zones cannot be listed: {}", failure.message());
@@ -21,7 +21,7 @@ pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
     }
 }
 
-fn ds_findings(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
+fn ds_record_findings(zones: &[pb::ZoneEntry]) -> Vec<Finding> {
     let wrong = zones.iter().flat_map(|zone| zone.parent_faults.iter().map(move |f| (zone, f)));
     let finding = |(zone, fault): (&pb::ZoneEntry, &String)| {
         let next = format!(
@@ -58,10 +58,12 @@ mod tests {
 
     #[test]
     fn a_parent_whose_records_do_not_fit_is_bad_and_named() {
-        let well = ds_findings(&[zone("a.test", &[]), zone("b.test", &[])]);
+        let well = ds_record_findings(&[zone("a.test", &[]), zone("b.test", &[])]);
         assert_eq!((well.len(), well[0].level), (1, Level::Ok));
-        let found =
-            ds_findings(&[zone("a.test", &[]), zone("b.test", &["has DS records that fit not"])]);
+        let found = ds_record_findings(&[
+            zone("a.test", &[]),
+            zone("b.test", &["has DS records that fit not"]),
+        ]);
         assert_eq!((found.len(), found[0].level), (1, Level::Bad));
         assert_eq!(found[0].text, "the parent zone of b.test has DS records that fit not");
         assert!(found[0].next.as_ref().is_some_and(|next| next.contains("status b.test")));
@@ -70,7 +72,8 @@ mod tests {
     #[test]
     fn a_record_that_cannot_be_checked_beside_one_that_fits_is_reported_and_not_bad() {
         let parent_unchecked = vec!["has the DS record 1 15 3 AB, not checked".to_owned()];
-        let found = ds_findings(&[pb::ZoneEntry { parent_unchecked, ..zone("a.test", &[]) }]);
+        let found =
+            ds_record_findings(&[pb::ZoneEntry { parent_unchecked, ..zone("a.test", &[]) }]);
         assert!(found.iter().all(|finding| finding.level == Level::Ok), "{found:?}");
         assert_eq!(
             found[1].text,

@@ -81,7 +81,7 @@ pub struct Backup {
 
 async fn active_freezes(facts: &Facts) -> Result<Vec<String>, Failure> {
     let freezes =
-        reads::list_own_resources(&mut facts.client(), ResourceKind::Freeze, false).await?;
+        reads::list_group_owned_resources(&mut facts.client(), ResourceKind::Freeze, false).await?;
     let active = freezes.iter().filter_map(|(freeze, _)| {
         let window = window_of(&freeze.spec)?.ok()?;
         let current = window.intervals(facts.now, facts.now + Duration::from_millis(1));

@@ -98,7 +98,7 @@ async fn pod_health(pod: &Pod, min_ready_seconds: i32) -> Health {
         return Health::Settling;
     }
     // The pods of a dead node stay ready until Kubernetes misses the node's heartbeats.
-    match timeout(PROBE_TIMEOUT, confirms_readiness(pod)).await {
+    match timeout(PROBE_TIMEOUT, probe_readiness(pod)).await {
         Ok(Ok(true)) => Health::Ready,
         _ => Health::Unconfirmed,
     }
@@ -118,7 +118,7 @@ fn is_stopped(status: &PodStatus) -> bool {
     }
 }
 
-async fn confirms_readiness(pod: &Pod) -> Result<bool> {
+async fn probe_readiness(pod: &Pod) -> Result<bool> {
     let address = http_address(pod).context("the pod has no HTTP address")?;
     let mut stream = TcpStream::connect(address).await?;
     let request = format!("GET /readyz HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n");

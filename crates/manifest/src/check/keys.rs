@@ -152,7 +152,7 @@ impl Serialize for CheckForm {
 
 impl<'de> Deserialize<'de> for CheckForm {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let form = deserializer.deserialize_struct("Check", NAMES.as_slice(), CheckReader)?;
+        let form = deserializer.deserialize_struct("Check", NAMES.as_slice(), CheckFormVisitor)?;
         match form.validate_keys() {
             Ok(()) => Ok(form),
             Err((key, problem)) => {
@@ -162,9 +162,9 @@ impl<'de> Deserialize<'de> for CheckForm {
     }
 }
 
-struct CheckReader;
+struct CheckFormVisitor;
 
-impl<'de> Visitor<'de> for CheckReader {
+impl<'de> Visitor<'de> for CheckFormVisitor {
     type Value = CheckForm;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -176,7 +176,7 @@ impl<'de> Visitor<'de> for CheckReader {
         let mut r#type = None;
         let mut keys = CheckKeys::default();
         let mut seen = Vec::new();
-        while let Some(key) = map.next_key_seed(KeyReader)? {
+        while let Some(key) = map.next_key_seed(KnownKeyVisitor)? {
             if seen.contains(&key) {
                 return Err(de::Error::duplicate_field(key));
             }
@@ -197,9 +197,9 @@ impl<'de> Visitor<'de> for CheckReader {
 }
 
 /// Refuses an unknown key while the parser is still at its position.
-struct KeyReader;
+struct KnownKeyVisitor;
 
-impl<'de> de::DeserializeSeed<'de> for KeyReader {
+impl<'de> de::DeserializeSeed<'de> for KnownKeyVisitor {
     type Value = &'static str;
 
     fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<&'static str, D::Error> {
@@ -207,7 +207,7 @@ impl<'de> de::DeserializeSeed<'de> for KeyReader {
     }
 }
 
-impl Visitor<'_> for KeyReader {
+impl Visitor<'_> for KnownKeyVisitor {
     type Value = &'static str;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -17,19 +17,19 @@ pub(crate) fn explain_variable_error(error: ManifestError, text: &str) -> Manife
     match error {
         ManifestError::Shape { place, message } => {
             let key = keys_in(&message).next().or_else(|| key_at(text, place, &message));
-            let message = key.map(not_expanded_message).unwrap_or(message);
+            let message = key.map(unexpanded_variable_message).unwrap_or(message);
             ManifestError::Shape { place, message }
         }
         ManifestError::Impossible { number, what, error: SpecError { field, problem } } => {
             let key = keys_in(&problem).chain(keys_in(&field)).next();
-            let problem = key.map(not_expanded_message).unwrap_or(problem);
+            let problem = key.map(unexpanded_variable_message).unwrap_or(problem);
             ManifestError::Impossible { number, what, error: SpecError { field, problem } }
         }
         other => other,
     }
 }
 
-fn not_expanded_message(key: &str) -> String {
+fn unexpanded_variable_message(key: &str) -> String {
     format!("{OPEN}{key}}} {NOT_EXPANDED_MESSAGE}")
 }
 

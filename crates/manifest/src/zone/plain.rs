@@ -22,9 +22,9 @@ const WORDS: [&str; 12] =
 const KEY: &str = " records:\n";
 
 /// The records of a zone in their order; `None` stands for one that the parser reads.
-pub(crate) struct PlainRecords(Vec<Option<RecordForm>>);
+pub(crate) struct PreparsedRecords(Vec<Option<RecordForm>>);
 
-impl PlainRecords {
+impl PreparsedRecords {
     /// Takes the plain records out of a text. Returns also the text that is left; `None` if it may mean something else.
     pub(crate) fn take(text: &str) -> Option<(Self, String)> {
         let (before, list) = text.split_once(KEY)?;

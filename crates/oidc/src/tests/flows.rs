@@ -106,10 +106,10 @@ async fn the_loopback_flow_ignores_other_requests_and_reports_a_refusal() {
     let fixture = Fixture::start().await;
     let provider = &fixture.provider;
     let client = client(None);
-    let pending = provider.authorize_loopback(&client, "http://127.0.0.1/callback").await;
+    let pending = provider.start_loopback_authorization(&client, "http://127.0.0.1/callback").await;
     let pending = pending.expect("a free port");
     let query: BTreeMap<String, String> = pending.url.query_pairs().into_owned().collect();
-    let busy = provider.authorize_loopback(&client, &query["redirect_uri"]).await;
+    let busy = provider.start_loopback_authorization(&client, &query["redirect_uri"]).await;
     assert!(busy.expect_err("the port is in use").problem.contains("cannot listen"));
     let denial = format!("error=access_denied&state={}", query["state"]);
     let browser = async {

@@ -1,7 +1,7 @@
 //! Several issuers, required claims and the userinfo endpoint.
 
 use super::*;
-use crate::userinfo::join_tokens;
+use crate::userinfo::encode_bearer_token;
 use crate::{Challenge, IssuerKind};
 
 fn config(name: &str, audience: &str, kind: IssuerKind) -> IssuerConfig {
@@ -68,14 +68,15 @@ async fn userinfo_is_fetched_once_and_only_adds_claims_of_the_same_user() {
         json!({ "sub": "2", "groups": ["admins"] }),
     ]);
     for _ in 0..2 {
-        let identity = identify(&issuer, &join_tokens(&thin, Some("a.b.c"))).await.expect("a user");
+        let identity =
+            identify(&issuer, &encode_bearer_token(&thin, Some("a.b.c"))).await.expect("a user");
         assert_eq!(identity.name, "ann@example.test");
         assert_eq!(identity.groups, ["sre"]);
     }
     let paired = fixture.token(&json!({ "at_hash": "other" }));
     for (bearer, problem) in [
-        (join_tokens(&thin, Some("second")), "another user"),
-        (join_tokens(&paired, Some("a.b.c")), "not issued with"),
+        (encode_bearer_token(&thin, Some("second")), "another user"),
+        (encode_bearer_token(&paired, Some("a.b.c")), "not issued with"),
         (format!("{thin}~!"), "malformed"),
     ] {
         let error = identify(&issuer, &bearer).await.expect_err(problem);

@@ -57,7 +57,7 @@ impl Fixture {
         let redirect_uri = issuer.config.provider.redirect_uri.as_deref().expect("a redirect URI");
         // The fixed port of a recipe may be in use on this host.
         let redirect_uri = redirect_uri.replace(":7471", "");
-        let pending = self.provider.authorize_loopback(&client, &redirect_uri).await?;
+        let pending = self.provider.start_loopback_authorization(&client, &redirect_uri).await?;
         let query = self.approve(&pending.url, claims);
         assert_eq!(query["scope"], format!("openid {}", client.scopes.join(" ")));
         let url = format!("{}?code=c&state={}", query["redirect_uri"], query["state"]);

@@ -25,11 +25,11 @@ pub fn describe(record: &pb::AuditRecord) -> String {
         describe_operational_event(record, event)
             .or_else(|| describe_administrative_event(record, event))
     });
-    shown(&text.unwrap_or_else(|| generic_sentence(record))).into_owned()
+    shown(&text.unwrap_or_else(|| describe_event_by_kind(record))).into_owned()
 }
 
 /// Describes a rare event by its kind in words, such as `drill started by ann: lose-eu (run 4)`.
-fn generic_sentence(record: &pb::AuditRecord) -> String {
+fn describe_event_by_kind(record: &pb::AuditRecord) -> String {
     let mut title = record.kind.replace(['.', '_'], " ");
     if !record.service.is_empty() {
         title += &format!(" for {}", record.service);

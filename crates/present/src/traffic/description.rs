@@ -80,7 +80,7 @@ impl Description {
     ///
     /// A dry run decides at the time of the last log entry. So in an idle cluster, it can miss that
     /// an override now ends sooner than requested.
-    pub fn needs_write(&self, now: &Situation, lasting: Option<Duration>) -> bool {
+    pub fn needs_request(&self, now: &Situation, lasting: Option<Duration>) -> bool {
         let (standing, wanted) = match &self.goal {
             Goal::Failover(_) => (now.overrides.iter().find(|it| it.target.is_some()), lasting),
             Goal::Drain(scope) => {
@@ -95,7 +95,7 @@ impl Description {
 
     /// Returns the pool whose writer must accept writes before the change of an exclusive service
     /// is complete. An earlier request may have begun that switchover.
-    pub fn awaited_writer(&self, before: &Situation) -> Option<PoolName> {
+    pub fn writer_pool_to_await(&self, before: &Situation) -> Option<PoolName> {
         before.status.writer.as_ref()?;
         match &self.goal {
             Goal::Failover(pool) | Goal::Failback(pool) => Some(pool.clone()),

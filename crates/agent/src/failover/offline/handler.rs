@@ -80,7 +80,7 @@ impl OfflineHandler {
     }
 
     /// Returns the group's serials of the zones whose secondaries must learn of a change at `names`.
-    pub(super) fn agreed_serials(&self, view: &View, names: &[&DnsName]) -> SerialsByZone {
+    pub(super) fn replicated_zone_serials(&self, view: &View, names: &[&DnsName]) -> SerialsByZone {
         // An older group would not resynchronize the secondaries afterwards.
         if view.answers.logic_version < OFFLINE_SERIALS {
             return SerialsByZone::new();
@@ -252,7 +252,7 @@ impl OfflineDesk for OfflineHandler {
                     OfflineHold { standing, counted_at: now, computed_at, names: names.clone() };
                 let marks = view.offline.clone();
                 let overridden: Vec<_> = names.iter().map(|(name, _)| name).collect();
-                let agreed = self.agreed_serials(&view, &overridden);
+                let agreed = self.replicated_zone_serials(&view, &overridden);
                 let taking = self.offline.change(move |book| {
                     match book.admit(&hold.standing.order, known_now, &marks)? {
                         Some(left) => Ok(left),

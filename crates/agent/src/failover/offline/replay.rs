@@ -96,7 +96,7 @@ impl OfflineHandler {
         });
         let names = computed.iter().filter_map(|(_, (_, names))| names.as_ref().ok());
         let names: Vec<_> = names.flatten().map(|(name, _)| name).collect();
-        let agreed = self.agreed_serials(view, &names);
+        let agreed = self.replicated_zone_serials(view, &names);
         let now = self.offline.clock.now();
         let changing = self.offline.change(move |book| {
             let mut changed = false;
@@ -167,7 +167,7 @@ impl OfflineHandler {
             origin: book.origin,
             events,
             standing,
-            serials: book.final_serials(),
+            serials: book.serials_after_overrides_end(),
         })
     }
 }

@@ -73,7 +73,7 @@ impl OfflineBook {
     }
 
     /// Returns the serials that the group must pass; none while an override can still raise them.
-    pub(super) fn final_serials(&self) -> SerialsByZone {
+    pub(super) fn serials_after_overrides_end(&self) -> SerialsByZone {
         if self.held.is_empty() { self.serials.clone() } else { SerialsByZone::new() }
     }
 }

@@ -204,14 +204,14 @@ fn an_offline_serial_survives_a_restart_and_an_expiry_until_the_group_has_record
     book.raise_serials(&serials(6), true);
     file::write(dir.path(), &book).expect("it can be written");
     let mut book = file::read(dir.path(), "prod").expect("intact").expect("a book");
-    assert!(book.final_serials().is_empty());
+    assert!(book.serials_after_overrides_end().is_empty());
 
     let marks = OfflineMarks::default();
     let expired = ValidityInputs { now: NOON, passed: 10 * MINUTE, trusted: &[], marks: &marks };
     assert_eq!(book.served_serials(&expired), serials(9), "before the end is stored");
     book.count(&expired, 0);
     assert_eq!(book.served_serials(&expired), serials(9));
-    assert_eq!(book.final_serials(), serials(9));
+    assert_eq!(book.serials_after_overrides_end(), serials(9));
 
     let recorded = SpoolMark { sequence: book.sequence, index: 9 };
     let marks = OfflineMarks {

@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::OutboxSnapshot;
 use super::queues::Queues;
-use super::quotas::Quotas;
+use super::quotas::NotificationQuotas;
 
 /// Rest of a lane after an errand that sent nothing.
 const REST: Duration = Duration::from_secs(1);
@@ -90,7 +90,7 @@ pub(super) struct Dispatcher {
     term: Option<u64>,
     lanes: BTreeMap<ResourceName, ReceiverState>,
     queues: Queues,
-    quotas: Quotas,
+    quotas: NotificationQuotas,
     /// Latest log index with the group's time there, and when this leader first saw it.
     clock: Option<(u64, Timestamp, Instant)>,
     wake: Option<Instant>,

@@ -15,9 +15,9 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 /// Times of the counted notifications of each namespace, the oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Quotas(BTreeMap<String, VecDeque<Instant>>);
+pub(super) struct NotificationQuotas(BTreeMap<String, VecDeque<Instant>>);
 
-impl Quotas {
+impl NotificationQuotas {
     /// Returns when the quota allows a notification; `None` if it does now.
     pub(super) fn throttled_until(
         &self,

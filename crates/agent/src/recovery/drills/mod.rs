@@ -21,7 +21,7 @@ use holdfast_dns::AnswersSource;
 use holdfast_types::AgentName;
 use holdfast_wire::peer::Wire;
 
-use self::dns_stop::DnsStop;
+use self::dns_stop::DnsOutageInjector;
 pub(crate) use self::leader_kill::Kill;
 use self::partition::{DrillPartition, PartitionedWire};
 use crate::config::AgentConfig;
@@ -81,8 +81,8 @@ impl DrillRunner {
 
     /// Lets drills stop the DNS servers that answer from `answers`.
     pub(crate) fn allow_dns_stops(self: &Arc<Self>, tasks: &Tasks, answers: AnswersSource) {
-        let stop = Arc::new(DnsStop { runner: self.clone(), answers });
-        tasks.run("dns-drills", stop, DnsStop::run);
+        let stop = Arc::new(DnsOutageInjector { runner: self.clone(), answers });
+        tasks.run("dns-drills", stop, DnsOutageInjector::run);
     }
 
     async fn run(self: Arc<Self>) {

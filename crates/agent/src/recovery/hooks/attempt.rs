@@ -52,7 +52,7 @@ pub(super) struct HookRunner {
 impl HookRunner {
     /// Claims a call that waits in this view, makes one attempt, and reports it.
     pub(super) async fn attempt(&self, view: Arc<View>, call: &Call) {
-        if call.lease.is_some() && self.sees_subject_down(&view, call) {
+        if call.lease.is_some() && self.is_endpoint_down_locally(&view, call) {
             sleep(CLAIM_DELAY_WHEN_DOWN).await;
         }
         let (claim, asked) = (call.claims.saturating_add(1), Instant::now());
@@ -96,7 +96,7 @@ impl HookRunner {
     }
 
     /// Returns `true` if this agent's check of the call's endpoint fails, so it may not reach it.
-    fn sees_subject_down(&self, view: &View, call: &Call) -> bool {
+    fn is_endpoint_down_locally(&self, view: &View, call: &Call) -> bool {
         let service = call.service.as_ref().and_then(|id| view.services.get(id));
         service
             .into_iter()
@@ -114,7 +114,7 @@ impl HookRunner {
             let renewed = self.propose(call.id, CallChange::Renew { claim }).await;
             renewed.map(|outcome| outcome.result.is_ok())
         };
-        hook_program::hold_claim(lease, asked, renew).await;
+        hook_program::renew_claim_until_lapsed(lease, asked, renew).await;
     }
 
     /// Gives a claim back, for which this agent makes no attempt.

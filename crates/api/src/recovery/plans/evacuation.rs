@@ -77,7 +77,9 @@ pub(super) async fn evacuate(
     };
     let (index, mut own) = match result {
         Ok(accepted) => accepted,
-        Err(status) => return Err(mark_if_unaffected(context, &call, &region, status).await),
+        Err(status) => {
+            return Err(mark_refusal_if_group_unaffected(context, &call, &region, status).await);
+        }
     };
     // Only the global group knows the names of the groups.
     let global = context.heir.as_ref().map_or(&context.deps.agreement, |heir| &heir.global);
@@ -105,7 +107,7 @@ async fn start(
 }
 
 /// Adds [`UNAFFECTED_DETAIL`] to the refusal of a run that has nothing to do in this group.
-async fn mark_if_unaffected(
+async fn mark_refusal_if_group_unaffected(
     context: &Context,
     call: &EvacuateCall,
     region: &RegionName,

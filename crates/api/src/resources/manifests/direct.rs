@@ -17,7 +17,7 @@ use tonic::{Request, Response, Status};
 
 use crate::access::AccessLayer;
 use crate::failover::registry::Registry;
-use crate::resources::dry_run::DedicatedThread;
+use crate::resources::dry_run::DedicatedThreadMarker;
 use crate::resources::validating_hooks::hooks_for_kind;
 use crate::server::caller::{Call, Caller};
 use crate::server::context::Context;
@@ -80,7 +80,7 @@ impl LocalRegistry for DirectRegistry {
             return false;
         }
         request.extensions_mut().insert(caller);
-        request.extensions_mut().insert(DedicatedThread);
+        request.extensions_mut().insert(DedicatedThreadMarker);
         true
     }
 

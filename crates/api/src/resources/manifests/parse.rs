@@ -37,8 +37,8 @@ pub(super) async fn parse(
 ) -> Result<ParsedManifests, Vec<pb::ManifestError>> {
     let turn = PARSER_LOCK.lock().await;
     let (documents, empty) = with_empty_keys(|| match request.declarations.is_empty() {
-        true => from_text(request),
-        false => from_declarations(&request.declarations)
+        true => parse_manifest_text(request),
+        false => decode_declarations(&request.declarations)
             .map_err(|problem| vec![invalid("declarations", &problem)]),
     });
     let mut documents = documents?;
@@ -48,7 +48,7 @@ pub(super) async fn parse(
         let refused = |problem: String| vec![invalid("declarations", &problem)];
         while let Some(batch) = upload.next_batch().await.map_err(refused)? {
             let _turn = PARSER_LOCK.lock().await;
-            let batch = from_declarations(&batch).map_err(refused)?;
+            let batch = decode_declarations(&batch).map_err(refused)?;
             errors.extend(pattern_cost_error(&batch));
             documents.extend(batch);
         }
@@ -68,7 +68,9 @@ pub(super) async fn parse(
     Ok(ParsedManifests { documents: sorted(documents), notices })
 }
 
-fn from_text(request: &pb::ApplyManifestsRequest) -> Result<Vec<Manifest>, Vec<pb::ManifestError>> {
+fn parse_manifest_text(
+    request: &pb::ApplyManifestsRequest,
+) -> Result<Vec<Manifest>, Vec<pb::ManifestError>> {
     let files = request.files.iter().map(|it| (it.name.clone(), it.value.clone().into_bytes()));
     let files = Attachments(files.collect());
     let variables: Vec<_> =
@@ -87,7 +89,7 @@ fn from_text(request: &pb::ApplyManifestsRequest) -> Result<Vec<Manifest>, Vec<p
     }
 }
 
-fn from_declarations(declarations: &[pb::Declaration]) -> Result<Vec<Manifest>, String> {
+fn decode_declarations(declarations: &[pb::Declaration]) -> Result<Vec<Manifest>, String> {
     if declarations.len() > MAX_REQUEST_DOCUMENTS {
         return Err(format!("at most {MAX_REQUEST_DOCUMENTS} are allowed"));
     }
@@ -113,7 +115,7 @@ fn pattern_cost_error(documents: &[Manifest]) -> Option<pb::ManifestError> {
         Manifest::Service(service) => Some(&service.checks),
         _ => None,
     });
-    let error = check_patterns::check_batch_cost(checks.flatten()).err()?;
+    let error = check_patterns::check_batch_regex_cost(checks.flatten()).err()?;
     Some(invalid(&error.field, &error.problem))
 }
 

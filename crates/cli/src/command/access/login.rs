@@ -39,7 +39,7 @@ pub(crate) async fn login(session: &Session, args: Args) -> Outcome {
         let request_id = RequestId(uuid::Uuid::new_v4().as_u128());
         Client::new(connection, request_id, session.options.patience())
     };
-    let providers = ask_for_providers(&connect(anonymous.without_token())?).await?;
+    let providers = fetch_identity_providers(&connect(anonymous.without_token())?).await?;
     let mut challenge = choose_provider(&providers, args.issuer.as_deref())?.clone();
     if args.issuer.is_none() && providers.len() > 1 {
         note(&format!("Using the first of {}; choose another with --issuer.", labels(&providers)));
@@ -47,7 +47,7 @@ pub(crate) async fn login(session: &Session, args: Args) -> Outcome {
     if args.device {
         challenge.redirect_uri = None;
     }
-    let tokens = provider(&challenge).log_in(&challenge, &show_step).await;
+    let tokens = provider(&challenge).log_in(&challenge, &print_login_step).await;
     let tokens = tokens.map_err(|error| provider_failure("log in", &error))?;
     check_token_size(&tokens.bearer())?;
 
@@ -70,7 +70,7 @@ pub(crate) async fn login(session: &Session, args: Args) -> Outcome {
 }
 
 /// Returns the providers that an agent names when it refuses a request without credentials.
-async fn ask_for_providers(client: &Client) -> Result<Vec<Challenge>, Failure> {
+async fn fetch_identity_providers(client: &Client) -> Result<Vec<Challenge>, Failure> {
     let asked = client.call("log in", async |channel| {
         let request = client.request(pb::GetClusterRequest::default());
         match cluster(channel).get_cluster(request).await {
@@ -111,7 +111,7 @@ fn choose_provider<'a>(
     })
 }
 
-fn show_step(step: LoginStep) {
+fn print_login_step(step: LoginStep) {
     note(&match step {
         LoginStep::OpenLink(url) => {
             format!("Open this page in a browser on this host.\n  page: {url}")

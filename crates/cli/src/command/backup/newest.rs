@@ -66,7 +66,7 @@ fn find_backups_in_directory(dir: &Path, levels: usize) -> io::Result<Vec<PathBu
 /// Returns the newest backup by group name.
 ///
 /// An unreadable file is an error, because skipping it could silently restore an older state.
-pub(crate) fn load_by_group(
+pub(crate) fn load_newest_per_group(
     paths: &[PathBuf],
     keys: &DecryptionKeys,
     cluster: &str,

@@ -172,7 +172,7 @@ pub(crate) async fn delete(
 }
 
 /// Returns a warning for each DNS provider that writes a service; `None` if it cannot be read promptly.
-async fn orphan_warnings(client: &Client, service: &ServiceId) -> Option<Vec<String>> {
+async fn orphaned_record_warnings(client: &Client, service: &ServiceId) -> Option<Vec<String>> {
     const TIME_LIMIT: Duration = Duration::from_secs(2);
     let consistency = pb::Consistency::Linearizable as i32;
     let message = pb::GetServiceRequest { service: service.to_string(), consistency };
@@ -192,7 +192,8 @@ async fn orphan_warnings(client: &Client, service: &ServiceId) -> Option<Vec<Str
 async fn delete_confirmed(args: &DeleteArgs, session: &Session) -> Outcome {
     let service = &args.service;
     session.confirm(&format!("delete service {service}"))?;
-    let orphans = Box::pin(orphan_warnings(&session.client()?, service)).await.unwrap_or_default();
+    let orphans =
+        Box::pin(orphaned_record_warnings(&session.client()?, service)).await.unwrap_or_default();
     let client = args.note.on(session.client()?).await?;
     let answer = delete(&client, service, args.if_revision, client.request_id()).await?;
     let text = format!("service {service} deleted (index {})", answer.index);

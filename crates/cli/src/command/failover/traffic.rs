@@ -260,12 +260,12 @@ impl TrafficMove {
         if has_effect && (common.lower_ttl || has_waited) {
             check_unchanged_since_confirmation(client, &request, id, &change).await?;
         }
-        if change.needs_write(&before, request.message.lasting_ms.map(Duration::from_millis)) {
+        if change.needs_request(&before, request.message.lasting_ms.map(Duration::from_millis)) {
             let response = request.send(client).await?;
             // The response to a retry has no effects.
             change = Description::of(id, &response).unwrap_or(change);
         }
-        if let Some(pool) = change.awaited_writer(&before) {
+        if let Some(pool) = change.writer_pool_to_await(&before) {
             await_writer(client, id, pool.as_str(), SWITCHOVER_WAIT).await?;
         }
         Ok(match situation::read(client, id).await {

@@ -64,7 +64,7 @@ pub(crate) enum SwitchArgs {
 #[derive(Debug, clap::Args)]
 pub(crate) struct SetArgs {
     /// Switches with their new positions, such as blue=on green=off.
-    #[arg(required = true, value_parser = parse_position, value_name = "NAME=POSITION")]
+    #[arg(required = true, value_parser = parse_switch_position, value_name = "NAME=POSITION")]
     positions: Vec<SwitchPosition>,
     /// Reason for the change, recorded in the audit log.
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new(), value_name = "TEXT")]
@@ -78,7 +78,7 @@ pub(crate) struct SwitchPosition {
     enabled: bool,
 }
 
-fn parse_position(text: &str) -> Result<SwitchPosition, String> {
+fn parse_switch_position(text: &str) -> Result<SwitchPosition, String> {
     let Some((name, position @ ("on" | "off"))) = text.split_once('=') else {
         return Err("write NAME=on or NAME=off".to_owned());
     };

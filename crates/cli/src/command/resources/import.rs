@@ -251,7 +251,7 @@ fn import(source: &Source, files: &[(String, String)]) -> Result<Imported, Failu
     let drafts = match source {
         Source::Gatus(_) => gatus::convert(&documents),
         Source::Blackbox { target, module, scrape_timeout, .. } => {
-            let limit = scrape_timeout.map(blackbox::timeout_limit).transpose()?;
+            let limit = scrape_timeout.map(blackbox::max_probe_timeout).transpose()?;
             let targets: Result<Vec<_>, _> = target.iter().map(|it| Target::parse(it)).collect();
             let targets = targets.map_err(|why| {
                 Failure::usage(format!("invalid --target: {why}"))

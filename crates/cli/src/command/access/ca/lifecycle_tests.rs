@@ -6,7 +6,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, TlsFiles, TlsMaterial};
 
 use super::rotate::{Step, take};
-use super::rotation_blockers::{Authorities, obstacles, unprepared_clients};
+use super::rotation_blockers::{Authorities, clients_lacking_new_ca, obstacles};
 use super::store::{Filed, Store};
 use super::usage::{AgentUse, Usage};
 use super::*;
@@ -198,7 +198,8 @@ fn agents_keep_the_old_ca_until_connected_guards_trust_the_new_one() {
             connected,
             trusts,
         });
-        let found = [false, true].map(|strict| unprepared_clients(new, &usage, None, strict).len());
+        let found =
+            [false, true].map(|strict| clients_lacking_new_ca(new, &usage, None, strict).len());
         assert_eq!(found, expected, "{usage:?}");
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
             one.serial
         )
     }));
-    warnings.extend(coverage_warnings(&usage, &chosen));
+    warnings.extend(incomplete_revocation_warnings(&usage, &chosen));
     let named: Vec<String> = chosen.values().map(named).collect();
     let has_workload = chosen.values().any(|one| one.holder.starts_with("workload "));
     let effect =
@@ -131,7 +131,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
 }
 
 /// Warns where the revocation may cover less than was meant.
-fn coverage_warnings(usage: &Usage, chosen: &Chosen) -> BTreeSet<String> {
+fn incomplete_revocation_warnings(usage: &Usage, chosen: &Chosen) -> BTreeSet<String> {
     let revoked = usage.revocation_list();
     let mut warnings = BTreeSet::new();
     let of_holder = |holder: &str| chosen.values().filter(|one| one.holder == holder).count();
@@ -180,7 +180,7 @@ fn revocation(
 }
 
 /// Returns the holders that `NAME` or `ROLE:NAME` means. Only the latter may be unknown.
-fn resolve_holders(
+fn resolve_certificate_holders(
     name: &str,
     known: &[pb::CertificateInfo],
     logic_version: u32,
@@ -255,7 +255,7 @@ fn choose(args: &Args, usage: &Usage, authorities: &[CertificateFacts]) -> Resul
         filed.iter().map(|one| one.info(None)).chain(shown).collect();
     let mut holders = BTreeSet::new();
     for name in &args.name {
-        holders.extend(resolve_holders(name, &known, usage.logic_version)?);
+        holders.extend(resolve_certificate_holders(name, &known, usage.logic_version)?);
     }
     let is_named =
         |one: &&pb::CertificateInfo| serials.contains(&one.serial) || holders.contains(&one.holder);
@@ -354,7 +354,11 @@ mod tests {
             [("1", "workload db", 0), ("2", "workload db", 1), ("", "user db", 1)]
         {
             let chosen = Chosen::from([(serial.to_owned(), info(serial, holder))]);
-            assert_eq!(coverage_warnings(&usage, &chosen).len(), warnings, "{chosen:?}");
+            assert_eq!(
+                incomplete_revocation_warnings(&usage, &chosen).len(),
+                warnings,
+                "{chosen:?}"
+            );
         }
     }
 }

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::renew::{Renewer, failed};
-use super::rotation_blockers::{Authorities, obstacles, unprepared_clients};
+use super::rotation_blockers::{Authorities, clients_lacking_new_ca, obstacles};
 use super::store::{Store, put, read};
 use super::usage::Usage;
 use super::{CERT_MODE, KEY_MODE, load};
@@ -269,7 +269,7 @@ async fn look(args: &Args, session: &Session, step: Step) -> Result<Vec<String>,
     let authorities = authorities(store)?;
     let mut found = obstacles(step, &authorities, &usage, own.as_deref());
     if step == Step::Reissue {
-        found.extend(unprepared_clients(
+        found.extend(clients_lacking_new_ca(
             &authorities.new,
             &usage,
             own.as_deref(),

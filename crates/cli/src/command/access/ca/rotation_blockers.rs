@@ -70,7 +70,7 @@ pub(super) fn obstacles(
 ///
 /// A connected client that reports lacking it always counts. `strict` adds those that report
 /// nothing, and workloads that are not connected, such as a guard behind a partition.
-pub(super) fn unprepared_clients(
+pub(super) fn clients_lacking_new_ca(
     new: &CertificateFacts,
     usage: &Usage,
     own: Option<&TlsMaterial>,

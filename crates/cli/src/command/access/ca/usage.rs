@@ -61,7 +61,8 @@ impl Usage {
         let certificates = seen.iter().filter_map(|client| client.certificate.as_ref());
         let holders: BTreeSet<String> = certificates.map(|one| one.holder.clone()).collect();
         let absent = known.certificates.iter().filter(|one| !holders.contains(&one.holder));
-        known.clients = latest(seen.into_iter().chain(absent.filter_map(recorded_client)));
+        known.clients =
+            latest(seen.into_iter().chain(absent.filter_map(client_from_inventory_entry)));
         let unasked = survey.cluster.members.iter().skip(survey.members.len()).map(|member| {
             let silence = "was not queried, because there are too many members".to_owned();
             AgentUse {
@@ -147,7 +148,7 @@ fn certificate_info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
 }
 
 /// The inventory's entry for a client, which outlasts the restart of the agent that saw it.
-fn recorded_client(known: &pb::KnownCertificate) -> Option<pb::SeenClient> {
+fn client_from_inventory_entry(known: &pb::KnownCertificate) -> Option<pb::SeenClient> {
     (!known.holder.starts_with("agent ")).then(|| pb::SeenClient {
         certificate: Some(certificate_info(known)),
         connected_at_ms: known.first_used_ms,

@@ -94,11 +94,11 @@ impl<'a> Files<'a> {
 
     /// Returns the configuration of an earlier run. Errors: another configuration, keys or data exist.
     pub(super) fn configured(&self) -> Result<Option<Table>, Failure> {
-        self.read_config_allowing_files(&[])
+        self.read_config_ignoring_input_files(&[])
     }
 
     /// As [`Self::configured`], but accepts the `supplied` files, which are the command's input.
-    pub(super) fn read_config_allowing_files(
+    pub(super) fn read_config_ignoring_input_files(
         &self,
         supplied: &[&str],
     ) -> Result<Option<Table>, Failure> {
@@ -114,7 +114,9 @@ impl<'a> Files<'a> {
                 return Err(refused(format!("{dir}/{CONFIG} already configures an agent")));
             }
         }
-        if self.args.data_dir.join("raft").exists() && !super::trial::is_replaceable(self)? {
+        if self.args.data_dir.join("raft").exists()
+            && !super::trial::has_replaceable_trial_data(self)?
+        {
             return Err(refused(format!("{data} holds the data of an agent")));
         }
         let mut own = OWN.iter().filter(|name| !supplied.contains(name));

@@ -46,7 +46,7 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
             .next("add that backup; in a directory, its name must end in .backup")
     })?;
     let files = Files::open(&args.host, "init")?;
-    let config = match files.read_config_allowing_files(&[files::OFFLINE])? {
+    let config = match files.read_config_ignoring_input_files(&[files::OFFLINE])? {
         Some(config) => check_resumable(&files, &config, &keys).map(|()| config)?,
         None => create(&files, &keys, &global.state, session, check).await?,
     };
@@ -117,7 +117,7 @@ fn read(
     keys: &DecryptionKeys,
     cluster: &str,
 ) -> Result<BTreeMap<String, Backup>, Failure> {
-    let backups = newest::load_by_group(&args.backups, keys, cluster)?;
+    let backups = newest::load_newest_per_group(&args.backups, keys, cluster)?;
     for Backup { series, .. } in backups.values() {
         restore::check_audit_log_complete(&args.into(), series)?;
         let mut needed = series.newest().sealing_keys.iter();
@@ -138,7 +138,7 @@ async fn create(
     check: CheckConfig,
 ) -> Result<Table, Failure> {
     let host = Host::detect(files.args)?;
-    check_authority(state, keys)?;
+    check_ca_not_superseded(state, keys)?;
     check_permissions(state, &host)?;
     // The operator may have put the only copy of the keys there.
     files.begin(&[files::OFFLINE])?;
@@ -157,7 +157,7 @@ async fn create(
 }
 
 /// Errors: the cluster had moved to a later CA. Keys that are newer than the backup are accepted.
-fn check_authority(state: &State, keys: &ClusterKeys) -> Result<(), Failure> {
+fn check_ca_not_superseded(state: &State, keys: &ClusterKeys) -> Result<(), Failure> {
     let trusted = CertificateFacts::all_in(keys.trusted.as_bytes(), files::CA).map_err(failed)?;
     let ends = keys.authority.facts().map_err(failed)?.ends;
     let used = state.snapshot().credentials.certificates.values();
@@ -274,8 +274,11 @@ mod tests {
         let accepted = [older, used, newer].map(|authority| {
             let trusted = authority.cert_pem().to_owned();
             let backup = DecryptionKeys::default();
-            check_authority(&state, &ClusterKeys { authority, trusted, backup, overrides: None })
-                .is_ok()
+            check_ca_not_superseded(
+                &state,
+                &ClusterKeys { authority, trusted, backup, overrides: None },
+            )
+            .is_ok()
         });
         assert_eq!(accepted, [false, true, true]);
     }

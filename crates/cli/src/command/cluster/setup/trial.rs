@@ -25,7 +25,7 @@ fn has_data(files: &Files<'_>) -> bool {
 }
 
 /// Whether the data directory is the trial agent's. Errors: it runs, and this command cannot stop it.
-pub(super) fn is_replaceable(files: &Files<'_>) -> Result<bool, Failure> {
+pub(super) fn has_replaceable_trial_data(files: &Files<'_>) -> Result<bool, Failure> {
     if !is_configured(files) || !has_data(files) {
         return Ok(false);
     }

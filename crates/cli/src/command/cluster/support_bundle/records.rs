@@ -58,7 +58,9 @@ fn redact_message(message: &mut DynamicMessage) {
     let is_probe_result = matches!(descriptor.name(), "Failure" | "Abstention");
     for (_, value) in message.fields_mut() {
         match value {
-            Value::String(detail) if is_probe_result => *detail = responses::redact_detail(detail),
+            Value::String(detail) if is_probe_result => {
+                *detail = responses::redact_probe_detail(detail)
+            }
             other => redact_value(other),
         }
     }

@@ -16,11 +16,11 @@ pub(super) fn removed(message: &str) -> String {
     let Some(at) = colons.find(|at| precedes_details(&message[..*at])) else {
         return message.clone();
     };
-    format!("{}: {}", &message[..at], redact_detail(&message[at + 2..]))
+    format!("{}: {}", &message[..at], redact_probe_detail(&message[at + 2..]))
 }
 
 /// Replaces the detail of a probe's result. An HTTP status code is kept.
-pub(super) fn redact_detail(detail: &str) -> String {
+pub(super) fn redact_probe_detail(detail: &str) -> String {
     match holdfast_probe::parse_unexpected_status(detail) {
         Some(code) => format!("status {code}, {SECRET}"),
         None => SECRET.to_owned(),

@@ -154,7 +154,7 @@ impl<'a> HookRunner<'a> {
         };
         let ended = tokio::select! {
             biased;
-            () = hook_program::hold_claim(lease, asked, renew) => {
+            () = hook_program::renew_claim_until_lapsed(lease, asked, renew) => {
                 return self.args.tell(&format!("stopped {action}: its lock on the hook call could not be renewed"));
             }
             ended = timeout_at(deadline, self.execute(&request, call.check_only)) => ended,

@@ -40,7 +40,7 @@ pub(super) async fn run(args: &Args, hook: &Path, client: Client) -> Outcome {
     runner.check_access().await?;
     let mut term = signal(SignalKind::terminate()).map_err(cannot)?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(cannot)?;
-    super::program::ignore_reloads().map_err(cannot)?;
+    super::program::ignore_reload_signals().map_err(cannot)?;
 
     let mut command = Command::new("/proc/self/exe");
     command.arg0("holdfast").args(std::env::args_os().skip(1));

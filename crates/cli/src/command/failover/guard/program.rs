@@ -50,7 +50,7 @@ enum End {
 }
 
 /// Keeps a reload or a closed terminal from killing the writer. The handlers outlive their streams.
-pub(super) fn ignore_reloads() -> io::Result<()> {
+pub(super) fn ignore_reload_signals() -> io::Result<()> {
     for kind in [SignalKind::hangup(), SignalKind::user_defined1(), SignalKind::user_defined2()] {
         drop(signal(kind)?);
     }
@@ -66,7 +66,7 @@ struct GuardEvent {
 
 impl GuardEvent {
     fn of(lease: &Lease) -> io::Result<Self> {
-        ignore_reloads()?;
+        ignore_reload_signals()?;
         let (term, interrupt) =
             (signal(SignalKind::terminate())?, signal(SignalKind::interrupt())?);
         Ok(Self { standing: lease.standing.subscribe(), term, interrupt })

@@ -58,7 +58,7 @@ type Sent = Option<Result<pb::AcknowledgeAlertResponse, Failure>>;
 /// Acknowledges alerts, or withdraws that.
 pub(super) async fn run(args: Args, session: &Session) -> Outcome {
     let client = session.client()?;
-    let keys = select_keys(&args, &client).await?;
+    let keys = select_alert_keys(&args, &client).await?;
     // A repeated command looks anew which alerts wait, so its number says nothing of each request.
     let looks = args.group.is_some() || !args.label.is_empty();
     let parts = keys.iter().enumerate().map(|(part, key)| {
@@ -92,7 +92,7 @@ fn request(key: String, request_id: String, args: &Args) -> pb::AcknowledgeAlert
 /// Returns the keys of the alerts that the command is about, each once.
 ///
 /// Of those that it finds itself, it leaves out who is answered already.
-async fn select_keys(args: &Args, client: &Client) -> Result<Vec<String>, Failure> {
+async fn select_alert_keys(args: &Args, client: &Client) -> Result<Vec<String>, Failure> {
     let named = resolve_keys(client, &args.alerts, false).await?;
     let mut keys: Vec<String> = Vec::new();
     for key in &named {

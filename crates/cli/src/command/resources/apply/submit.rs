@@ -51,7 +51,7 @@ pub(super) async fn submit(
     let mut begun = None;
     if options.has_sessions && seen.quorum {
         match apply_in_agent(client, &what, documents, *options, &show).await {
-            Some(report) if is_final(&report) => return Ok(report),
+            Some(report) if is_final_outcome(&report) => return Ok(report),
             other => begun = other.filter(|report| !options.dry_run && may_have_written(report)),
         }
     }
@@ -77,7 +77,7 @@ fn manifest_size(document: &Manifest) -> usize {
 }
 
 /// Returns `false` if another agent or more time may help.
-fn is_final(report: &Report) -> bool {
+fn is_final_outcome(report: &Report) -> bool {
     !report.is_interrupted()
         && report.failures().all(|it| it.reason() != Some("QUOTA_RATE_LIMITED"))
 }

@@ -27,7 +27,7 @@ const TIMEOUT_OFFSET: Duration = Duration::from_millis(500);
 const PROBERS: [&str; 7] = ["http", "tcp", "dns", "icmp", "grpc", "websocket", "unix"];
 
 /// Returns the longest time that the exporter gives a probe under this scrape timeout.
-pub(super) fn timeout_limit(scrape_timeout: Duration) -> Result<Duration, Failure> {
+pub(super) fn max_probe_timeout(scrape_timeout: Duration) -> Result<Duration, Failure> {
     scrape_timeout.checked_sub(TIMEOUT_OFFSET).filter(|limit| !limit.is_zero()).ok_or_else(|| {
         Failure::usage("--scrape-timeout leaves no time for a probe: the exporter subtracts 500ms")
             .next("pass a longer one, such as 10s")
@@ -128,7 +128,7 @@ fn service<'a>(
     Ok(Draft::single(module, name, &target.address()?, check))
 }
 
-/// Returns the timeout of a module. `limit` is the [`timeout_limit`], if that is known.
+/// Returns the timeout of a module. `limit` is the [`max_probe_timeout`], if that is known.
 fn module_timeout(module: &Node, limit: Option<Duration>) -> Duration {
     let declared = module.duration("timeout");
     if let Some(limit) = limit {

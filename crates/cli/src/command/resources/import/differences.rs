@@ -23,11 +23,11 @@ struct DifferenceRule {
 
 const EVERY_SOURCE: &[DifferenceRule] = &[
     DifferenceRule {
-        affects: is_probe,
+        affects: is_active_check,
         reason: "a quorum of observers decides, after `fall` consecutive failures",
     },
     DifferenceRule {
-        affects: is_probe,
+        affects: is_active_check,
         reason: "the result is unknown if the observer has no route to the target, or if the \
                  target is a loopback address and probe.allow_loopback is not set",
     },
@@ -64,7 +64,7 @@ const EVERY_SOURCE: &[DifferenceRule] = &[
 
 const GATUS: &[DifferenceRule] = &[
     DifferenceRule {
-        affects: is_probe,
+        affects: is_active_check,
         reason: "a failed connection always fails the check; Gatus passes it if all conditions \
                  hold, as `[STATUS] < 400` does",
     },
@@ -86,7 +86,7 @@ const GATUS: &[DifferenceRule] = &[
         affects: |check| assertions(check).any(|text| text.ends_with(" != null")),
         reason: "`has(…) == true` also fails on the string \"null\"",
     },
-    DifferenceRule { affects: searches_text, reason: "`/` counts in pat(); Gatus ignores it" },
+    DifferenceRule { affects: uses_text_matching, reason: "`/` counts in pat(); Gatus ignores it" },
     DifferenceRule {
         affects: |check| {
             has_assertion_on(check, &["answer "])
@@ -97,7 +97,7 @@ const GATUS: &[DifferenceRule] = &[
 ];
 
 const ASSUMED_SCRAPE_TIMEOUT: &DifferenceRule = &DifferenceRule {
-    affects: is_probe,
+    affects: is_active_check,
     reason: "the exporter's timeout depends on Prometheus's scrape_timeout, which is assumed to \
              be 10s; pass yours with --scrape-timeout",
 };
@@ -126,7 +126,7 @@ const BLACKBOX: &[DifferenceRule] = &[
 ];
 
 const GDNSD: &[DifferenceRule] = &[DifferenceRule {
-    affects: is_probe,
+    affects: is_active_check,
     reason: "unhealthy endpoints are served only if all are down; by default, gdnsd serves them \
              once fewer than half are up",
 }];
@@ -180,7 +180,7 @@ fn has_any_field(check: &Value, pointers: &[&str]) -> bool {
     pointers.iter().any(|pointer| check.pointer(pointer).is_some())
 }
 
-fn is_probe(check: &Value) -> bool {
+fn is_active_check(check: &Value) -> bool {
     check["type"] != "heartbeat"
 }
 
@@ -201,7 +201,7 @@ fn has_pattern(check: &Value) -> bool {
     uses_operator(check, &[" matches ", " !matches "]) || expects_reply(check)
 }
 
-fn searches_text(check: &Value) -> bool {
+fn uses_text_matching(check: &Value) -> bool {
     has_pattern(check)
         || uses_operator(check, &[" contains ", " !contains "])
         || has_any_field(check, &["/expect/received"])

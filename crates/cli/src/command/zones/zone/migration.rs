@@ -187,7 +187,7 @@ impl Mover<'_> {
                 return Ok(());
             }
             if to.as_str() == GLOBAL_NAME {
-                return self.check_merge(&from, &apex).await;
+                return self.check_can_merge_into_parent(&from, &apex).await;
             }
             let problem = format!("cannot move {zone} between regions: it is inside zone {apex}");
             let next = format!("apply its services in a zone of region {to}, or move it to global");
@@ -200,7 +200,11 @@ impl Mover<'_> {
     }
 
     /// Checks that the zone can merge into its parent, before it is frozen for that.
-    async fn check_merge(&self, owner: &str, parent: &DnsName) -> Result<(), Failure> {
+    async fn check_can_merge_into_parent(
+        &self,
+        owner: &str,
+        parent: &DnsName,
+    ) -> Result<(), Failure> {
         let zone = &self.args.zone;
         // The move itself reports a group that does not respond.
         let Ok(stored) = super::get(&self.client.in_group(owner), zone.as_str(), false).await

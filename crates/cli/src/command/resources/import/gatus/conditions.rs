@@ -265,7 +265,7 @@ impl Expected<'_> {
                 self.check["expect"]["rcode"] = value.into();
                 self.has_reply = true;
             }
-            ("dns", "[BODY]", "==", _) => self.add_record(condition)?,
+            ("dns", "[BODY]", "==", _) => self.add_dns_record_condition(condition)?,
             ("http" | "https", ..) => self.add_body(condition)?,
             (_, "[BODY]", "==", _) if !self.has_reply => self.add_reply(condition)?,
             _ => return None,
@@ -274,7 +274,7 @@ impl Expected<'_> {
     }
 
     /// Adds a condition on the data of a DNS record, which Gatus prints differently for each type.
-    fn add_record(&mut self, condition: &Condition<'_>) -> Option<()> {
+    fn add_dns_record_condition(&mut self, condition: &Condition<'_>) -> Option<()> {
         let kind = self.check["record_type"].as_str()?;
         let pattern = condition.pattern()?;
         let data = match kind {

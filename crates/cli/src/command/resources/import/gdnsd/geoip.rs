@@ -41,7 +41,7 @@ pub(super) fn order(
         converter.add("continent", &continent.key, continent);
         places(continent).for_each(|country| converter.add_country(country));
     }
-    let default = map.at("map").and_then(|world| converter.pools_of_place(world));
+    let default = map.at("map").and_then(|world| converter.pools_for_location(world));
     let default = default.unwrap_or_else(|| converter.datacenter_pools(map.texts("datacenters")));
     converter.rules.sort_by_key(|rule| KEYS.iter().position(|key| *key == rule.key));
     PoolOrder { rules: converter.rules, default }
@@ -96,7 +96,7 @@ impl GeoMapConverter<'_> {
     }
 
     fn add(&mut self, key: &'static str, place: &str, node: &Node) {
-        let Some(pools) = self.pools_of_place(node) else { return };
+        let Some(pools) = self.pools_for_location(node) else { return };
         if !self.seen.insert((key, place.to_owned())) {
             return node.omit("an earlier entry has the same location");
         }
@@ -107,7 +107,7 @@ impl GeoMapConverter<'_> {
     }
 
     /// Returns the pools of a place; `None` if it inherits those of the enclosing place.
-    fn pools_of_place(&self, place: &Node) -> Option<Vec<String>> {
+    fn pools_for_location(&self, place: &Node) -> Option<Vec<String>> {
         let default = place.children().iter().find(|child| child.key == "default");
         let list = if place.is_map() { default? } else { place };
         let mut names: Vec<&str> =

@@ -88,14 +88,18 @@ impl<'a> Layout<'a> {
         prefix: &str,
     ) -> Result<PoolOrder, String> {
         match plugin {
-            "metafo" => self.add_metafo(scope, prefix),
-            "geoip" => self.add_geoip(scope, prefix),
+            "metafo" => self.add_metafo_resource(scope, prefix),
+            "geoip" => self.add_geoip_resource(scope, prefix),
             _ if PLUGINS.contains(&plugin) => self.add_addresses(plugin, scope, prefix),
             _ => Err(format!("the plugin {plugin} is not converted")),
         }
     }
 
-    fn add_metafo(&mut self, scope: &OptionScope<'a>, prefix: &str) -> Result<PoolOrder, String> {
+    fn add_metafo_resource(
+        &mut self,
+        scope: &OptionScope<'a>,
+        prefix: &str,
+    ) -> Result<PoolOrder, String> {
         let mut names = owner(scope, "datacenters").texts("datacenters");
         if owner(scope, "skip_first").flag("skip_first") == Some(true) && names.len() > 1 {
             names.remove(0);
@@ -116,7 +120,11 @@ impl<'a> Layout<'a> {
         Ok(order)
     }
 
-    fn add_geoip(&mut self, scope: &OptionScope<'a>, prefix: &str) -> Result<PoolOrder, String> {
+    fn add_geoip_resource(
+        &mut self,
+        scope: &OptionScope<'a>,
+        prefix: &str,
+    ) -> Result<PoolOrder, String> {
         let name = owner(scope, "map").text("map").ok_or("the geoip resource has no map")?;
         let map = owner(scope, "maps").entries("maps").iter().find(|map| map.key == name);
         let map = map.ok_or_else(|| format!("map {name} is not defined"))?;
