@@ -12,7 +12,9 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use holdfast_tests::binary::{holdfast, workspace};
+use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::lab::{Host, Lab};
+use holdfast_tests::poll;
 use holdfast_tests::process::run;
 
 use self::servers::{EXPORTER, SERVERS};
@@ -65,7 +67,7 @@ fn imported_checks_agree_with_the_exporter_or_differ_as_documented() -> Result<(
     for case in &cases {
         let (theirs, ours) = std::thread::scope(|scope| {
             let theirs = scope.spawn(|| by_exporter(&observer, case));
-            let ours = by_holdfast(&observer, dir.path(), case);
+            let ours = by_holdfast_unless_late(&observer, dir.path(), case);
             (theirs.join().expect("the scrape does not panic"), ours)
         });
         for (name, found, expected) in
@@ -129,6 +131,14 @@ fn by_exporter(observer: &Host, case: &Case<'_>) -> Result<Finding> {
     let messages = log.lines().filter_map(|line| Some(line.split_once(" msg=")?.1));
     let messages = messages.filter(|message| !message.contains("timings"));
     Ok(Finding { result, details: messages.collect::<Vec<_>>().join("; ") })
+}
+
+/// Probes again only if this host stalled the prober, which then abstains instead of timing out.
+fn by_holdfast_unless_late(observer: &Host, dir: &Path, case: &Case<'_>) -> Result<Finding> {
+    poll::until("a probe that is not late", LIMIT, || match by_holdfast(observer, dir, case) {
+        Ok(found) if found.is("unknown this host: late:") => bail!("{}", found.details),
+        result => Ok(result),
+    })?
 }
 
 fn by_holdfast(observer: &Host, dir: &Path, case: &Case<'_>) -> Result<Finding> {

@@ -1,10 +1,11 @@
-//! Declarations and clocks for the tests.
+//! Declarations, clocks and retries for the tests.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_failover::observation::Target;
+use holdfast_failover::sample::{AbstentionKind, Finding};
 use holdfast_probe::ProbeSpec;
 use holdfast_testkit::TestClock;
 use holdfast_types::seam::Clock;
@@ -14,8 +15,36 @@ use holdfast_types::{CheckName, DnsName, EndpointName, ServiceId, Timestamp};
 /// The time of these tests: 2026-11-21.
 pub(crate) const NOW: Timestamp = Timestamp(1_795_219_200_000);
 
+/// The number of probes after which a test gives up on a busy host.
+const MAX_ATTEMPTS: usize = 50;
+
 pub(crate) fn clock() -> Arc<dyn Clock> {
     Arc::new(TestClock::fixed(NOW))
+}
+
+/// For probes that wait: with a fixed clock, a slow probe would look like a clock step.
+pub(crate) fn running_clock() -> Arc<dyn Clock> {
+    Arc::new(TestClock::running(NOW))
+}
+
+pub(crate) fn is_late(finding: &Finding) -> bool {
+    matches!(finding, Finding::Abstain(why) if why.kind == AbstentionKind::Late)
+}
+
+/// Returns the first result that is not late, or that of the last attempt.
+///
+/// A prober that its host stalls abstains instead of reporting `Slow` or `Timeout`.
+pub(crate) async fn retry_while_late<T>(
+    probe: impl AsyncFn() -> T,
+    is_late: impl Fn(&T) -> bool,
+) -> T {
+    for _ in 1..MAX_ATTEMPTS {
+        let result = probe().await;
+        if !is_late(&result) {
+            return result;
+        }
+    }
+    probe().await
 }
 
 pub(crate) fn ms(n: u64) -> Duration {

@@ -24,7 +24,9 @@ use hyper::Request;
 use hyper::body::Incoming;
 use rustls::version::{TLS12, TLS13};
 
-use crate::fixture::{clock, endpoint, http, ms, spec, tcp, trusting};
+use crate::fixture::{
+    clock, endpoint, http, is_late, ms, retry_while_late, running_clock, spec, tcp, trusting,
+};
 use crate::servers::{self, Authority, Zone, grpc_health, redirect, text};
 
 /// What a case expects.
@@ -43,6 +45,13 @@ async fn probe(at: SocketAddr, kind: CheckKind, timeout: Duration) -> ProbeRepor
     prober.probe_debug(&spec(endpoint("a", at), kind, timeout)).await
 }
 
+async fn probe_slow_server(at: SocketAddr, kind: CheckKind, timeout: Duration) -> ProbeReport {
+    let prober = NetProber::new(LOCAL(), running_clock());
+    let spec = spec(endpoint("a", at), kind, timeout);
+    let probe = async || prober.probe_debug(&spec).await;
+    retry_while_late(probe, |report| is_late(&report.sample.finding)).await
+}
+
 fn found(report: &ProbeReport) -> Want {
     match &report.sample.finding {
         Finding::Pass => Want::Pass,
@@ -58,8 +67,11 @@ const SHORT: Duration = Duration::from_millis(300);
 
 async fn expect(case: &str, at: SocketAddr, kind: impl Into<Kind>, want: Want) {
     let Kind(kind) = kind.into();
-    let timeout = if matches!(want, Want::Fail(_, K::Timeout)) { SHORT } else { AMPLE };
-    let report = probe(at, kind, timeout).await;
+    let report = match want {
+        Want::Fail(_, K::Timeout) => probe_slow_server(at, kind, SHORT).await,
+        Want::Fail(_, K::Slow) => probe_slow_server(at, kind, AMPLE).await,
+        _ => probe(at, kind, AMPLE).await,
+    };
     assert_eq!(found(&report), want, "{case}: {report:#?}");
     if let Finding::Fail(failure) = &report.sample.finding {
         assert!(!failure.detail.is_empty(), "{case}: a failure has a detail");

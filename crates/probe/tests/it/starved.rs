@@ -9,7 +9,7 @@ use holdfast_probe::{AddressPolicy, NetProber};
 use holdfast_types::spec::CheckKind;
 use tokio::time::Instant;
 
-use crate::fixture::{clock, endpoint, http, ms, spec};
+use crate::fixture::{endpoint, http, is_late, ms, retry_while_late, running_clock, spec};
 
 /// A server with a thread of its own, so that nothing but the observer is short of time.
 fn server(answers: bool) -> SocketAddr {
@@ -44,7 +44,7 @@ async fn hog(turn: Duration) {
 
 async fn probe(at: SocketAddr, timeout: Duration) -> Finding {
     let policy = AddressPolicy { allow_loopback: true, ..Default::default() };
-    let prober = NetProber::new(policy, clock());
+    let prober = NetProber::new(policy, running_clock());
     prober
         .probe_debug(&spec(endpoint("a", at), CheckKind::Http(http()), timeout))
         .await
@@ -69,13 +69,7 @@ async fn a_starved_observer_does_not_condemn_what_answers() {
 async fn what_never_answers_is_found_in_spite_of_some_want_of_time() {
     let at = server(false);
     tokio::spawn(hog(ms(8)));
-    // On a machine that others keep busy as well it may take more than one probe.
-    for _ in 0..50 {
-        match probe(at, ms(200)).await {
-            Finding::Fail(failure) => return assert_eq!(failure.kind, FailureKind::Timeout),
-            Finding::Abstain(why) => assert_eq!(why.kind, AbstentionKind::Late, "{why}"),
-            Finding::Pass => panic!("it never answers"),
-        }
-    }
-    panic!("it was never found");
+    let finding = retry_while_late(async || probe(at, ms(200)).await, is_late).await;
+    let Finding::Fail(failure) = &finding else { panic!("{finding:?}") };
+    assert_eq!(failure.kind, FailureKind::Timeout);
 }

@@ -20,14 +20,12 @@ use holdfast_failover::probe_round::ProbeRound;
 use holdfast_failover::sample::{Finding, Sample};
 use holdfast_failover::sampler::Sampler;
 use holdfast_probe::{AddressPolicy, NetProber, ProbeSpec, Prober as _};
-use holdfast_testkit::TestClock;
 use holdfast_types::Timestamp;
-use holdfast_types::seam::Clock;
 use holdfast_types::spec::{CheckKind, HttpCheck, HttpVersion, ProxyProtocol, StatusRange};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 
-use crate::fixture::{NOW, check, endpoint, http, ms, spec};
+use crate::fixture::{check, endpoint, http, is_late, ms, retry_while_late, running_clock, spec};
 use crate::servers;
 
 /// Long enough that a loaded host does not time out where the server responds.
@@ -35,13 +33,11 @@ const AMPLE: Duration = Duration::from_secs(20);
 /// For servers that never respond.
 const SHORT: Duration = Duration::from_millis(500);
 
-fn clock() -> Arc<dyn Clock> {
-    // With a fixed clock, a slow probe would look like a clock step.
-    Arc::new(TestClock::running(NOW))
-}
-
 fn prober() -> NetProber {
-    NetProber::new(AddressPolicy { allow_loopback: true, ..AddressPolicy::default() }, clock())
+    NetProber::new(
+        AddressPolicy { allow_loopback: true, ..AddressPolicy::default() },
+        running_clock(),
+    )
 }
 
 fn spec_of(at: SocketAddr, check: HttpCheck) -> ProbeSpec {
@@ -59,7 +55,8 @@ fn text_of(sample: &Sample) -> String {
 /// Probes as the scheduler does, and expects a result that starts with `want`.
 async fn expect_of(prober: &NetProber, spec: ProbeSpec, want: &str) -> String {
     let spec = Arc::new(spec);
-    let found = text_of(&prober.probe(spec.clone()).await);
+    let probe = async || prober.probe(spec.clone()).await;
+    let found = text_of(&retry_while_late(probe, |sample| is_late(&sample.finding)).await);
     assert!(found.starts_with(want), "{found}\nexpected: {want}\n{:?}", spec.check.kind);
     found
 }

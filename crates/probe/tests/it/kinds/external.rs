@@ -149,8 +149,12 @@ async fn a_hanging_command_holds_its_slot_until_its_whole_group_is_killed() {
     let file = dir.path().join("pid");
     let command = script(&format!("sleep 600 & echo $! >{}; wait", file.display()));
     let (prober, spec) = (allowing(command, LOCAL()), running("it", false, ms(2000)));
-    let (one, other) = tokio::join!(prober.probe_debug(&spec), prober.probe_debug(&spec));
-    let both = [found(&one), found(&other)];
+    let probe_twice = async || {
+        let (one, other) = tokio::join!(prober.probe_debug(&spec), prober.probe_debug(&spec));
+        [found(&one), found(&other)]
+    };
+    let late = Want::Abstain(Why::Late);
+    let both = retry_while_late(probe_twice, |both| both.iter().all(|one| *one == late)).await;
     assert!(both.contains(&Want::Fail(P::FirstByte, K::Timeout)), "{both:?}");
     assert!(both.contains(&Want::Abstain(Why::Late)), "{both:?}");
     let pid = std::fs::read_to_string(file).expect("it has started");

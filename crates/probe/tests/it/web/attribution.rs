@@ -213,7 +213,7 @@ async fn only_the_faults_of_the_endpoint_count_against_it() {
     let prober = prober()
         .with_commands([("critical".to_owned(), critical)].into())
         .with_icmp_sources(vec![[192, 0, 2, 1].into()]);
-    let denying = NetProber::new(AddressPolicy::default(), clock());
+    let denying = NetProber::new(AddressPolicy::default(), running_clock());
     let secret = || Abstention::new(AbstentionKind::Invalid, "the secret cannot be opened");
     let rows = [http_rows(closed).await, protocol_rows().await, connectionless_rows(closed).await];
     for (kind, at, running, stopped) in rows.concat() {

@@ -20,10 +20,8 @@ async fn http10_fails_only_where_it_is_rejected() {
 #[tokio::test]
 async fn late_headers_do_not_pass() {
     let at = servers::http(|_| servers::text(200, "")).await;
-    for (limit, passes) in [(AMPLE, true), (Duration::from_nanos(1), false)] {
-        let spec = spec_of(at, HttpCheck { max_header_latency: Some(limit), ..http() });
-        let report = prober().probe_debug(&spec).await;
-        assert_eq!(report.sample.finding == Finding::Pass, passes, "{report:?}");
+    for (limit, want) in [(AMPLE, "pass"), (Duration::from_nanos(1), "assert slow")] {
+        expect(at, HttpCheck { max_header_latency: Some(limit), ..http() }, want).await;
     }
 }
 

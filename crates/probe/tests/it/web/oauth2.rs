@@ -91,7 +91,7 @@ async fn trouble_of_the_token_endpoint_is_an_abstention() {
     let silent = authorized(servers::raw(servers::hold).await);
     expect_of(&prober(), ProbeSpec { timeout: SHORT, ..spec_of(api.at, silent) }, want).await;
 
-    let denying = NetProber::new(AddressPolicy::default(), clock());
+    let denying = NetProber::new(AddressPolicy::default(), running_clock());
     let want = "abstain denied: the token endpoint";
     expect_of(&denying, spec_of(api.at, authorized(page.at)), want).await;
     assert_eq!(api.take().concat(), "", "no request is sent without a token");

@@ -71,7 +71,8 @@ async fn the_address_policy_covers_the_proxy_and_the_endpoint_behind_it() {
     let nginx = daemons::nginx("", PAGES).await;
     for allowed in [proxy.at, nginx.at] {
         let allow = vec![allowed.ip().to_string().parse().expect("an address")];
-        let prober = NetProber::new(AddressPolicy { allow, ..AddressPolicy::default() }, clock());
+        let prober =
+            NetProber::new(AddressPolicy { allow, ..AddressPolicy::default() }, running_clock());
         expect_of(&prober, spec_of(nginx.at, through(proxy.at, http())), "abstain denied").await;
     }
     assert_eq!(proxy.take(), [""; 0]);

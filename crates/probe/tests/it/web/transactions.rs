@@ -120,10 +120,15 @@ async fn the_cleanup_runs_after_a_timeout_and_when_the_probe_is_dropped() {
     let (shop, prober) = (shop().await, prober());
     let spec =
         transaction(shop.at, vec![create(), step("pay", "GET /silent", &[])], vec![delete()]);
-    let brief = ProbeSpec { timeout: 4 * SHORT, ..spec.clone() };
-    expect_of(&prober, brief, "first_byte timeout: pay: no response").await;
-    prober.finish().await;
-    assert_eq!(shop.take_lines(), ["POST /carts", "GET /silent", DELETED]);
+    let brief = Arc::new(ProbeSpec { timeout: 4 * SHORT, ..spec.clone() });
+    let probe = async || {
+        let sample = prober.probe(brief.clone()).await;
+        prober.finish().await;
+        (sample, shop.take_lines())
+    };
+    let (sample, requests) = retry_while_late(probe, |(sample, _)| is_late(&sample.finding)).await;
+    assert!(text_of(&sample).starts_with("first_byte timeout: pay: no response"), "{sample:?}");
+    assert_eq!(requests, ["POST /carts", "GET /silent", DELETED]);
 
     let is_waiting = async {
         while shop.requests.lock().expect("no panic").len() < 2 {
