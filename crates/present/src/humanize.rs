@@ -217,6 +217,14 @@ pub fn troubled(one: &pb::TroubledObserver) -> String {
     format!("{} cannot evaluate {checks}: {}", one.agent, abstention(one.why.as_ref()))
 }
 
+/// Returns the active pool, unless the all-down policy answers only from one other pool.
+pub(crate) fn reported_pool(selection: &pb::Selection) -> Option<&str> {
+    let active = selection.active.as_deref()?;
+    let first = selection.served.first().map_or(active, |one| one.pool.as_str());
+    let is_only_pool = selection.served.iter().all(|one| one.pool == first);
+    Some(if is_only_pool && selection.basis() == pb::Basis::AllDown { first } else { active })
+}
+
 /// A selection as CSV output has it: `eu[e1,e2]`, `[e1]`, `SERVFAIL`, `nothing`.
 pub fn selection(selection: Option<&pb::Selection>) -> String {
     let Some(selection) = selection else { return "nothing".to_owned() };
@@ -224,7 +232,7 @@ pub fn selection(selection: Option<&pb::Selection>) -> String {
         return "SERVFAIL".to_owned();
     }
     let names: Vec<&str> = selection.served.iter().map(|one| one.endpoint.as_str()).collect();
-    match (&selection.active, names.is_empty()) {
+    match (reported_pool(selection), names.is_empty()) {
         (Some(pool), _) => match selection.family.as_ref().and_then(family_pool) {
             Some(family) => format!("{pool}[{}] ({family})", names.join(",")),
             None => format!("{pool}[{}]", names.join(",")),
@@ -375,6 +383,26 @@ mod tests {
         assert_eq!([1, 3].map(|days| duration(days * day)), ["24h", "3d"]);
         assert_eq!(seconds(1500), "1.5s");
         assert_eq!(since(10_000, 0), "-");
+    }
+
+    #[test]
+    fn an_all_down_answer_in_csv_names_the_pool_of_its_endpoints() {
+        let served = |pool: &str| pb::Served {
+            pool: pool.into(),
+            endpoint: format!("{pool}-1"),
+            ..pb::Served::default()
+        };
+        for (pools, expected) in
+            [(vec!["us"], "us[us-1]"), (vec!["us", "eu"], "eu[us-1,eu-1]"), (vec![], "eu[]")]
+        {
+            let answer = pb::Selection {
+                active: Some("eu".into()),
+                basis: pb::Basis::AllDown.into(),
+                served: pools.into_iter().map(served).collect(),
+                ..pb::Selection::default()
+            };
+            assert_eq!(selection(Some(&answer)), expected);
+        }
     }
 
     #[test]

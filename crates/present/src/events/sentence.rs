@@ -226,11 +226,7 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
     // An answer that fails open or is split has endpoints outside the active pool.
     let spans_pools = selection.family.is_none()
         && selection.served.windows(2).any(|pair| pair[0].pool != pair[1].pool);
-    let active = selection.active.as_ref().filter(|_| !spans_pools);
-    // The all-down policy can answer with a fallback pool, or with the only one not drained.
-    let is_all_down = selection.family.is_none() && selection.basis() == pb::Basis::AllDown;
-    let chosen = selection.served.first().filter(|_| is_all_down);
-    let pool = active.map(|active| chosen.map_or(active, |one| &one.pool));
+    let pool = humanize::reported_pool(selection).filter(|_| !spans_pools);
     match (pool, names.is_empty()) {
         (Some(pool), true) => Some(format!("pool {pool}")),
         (Some(pool), false) => {

@@ -102,7 +102,7 @@ fn move_data(one: &AnswerMove) -> Value {
     json!({
         "at_ms": one.at.0,
         "cause": one.cause.label(),
-        "pool": one.to.active,
+        "pool": one.to.reported_pool(),
         "endpoints": endpoints,
         "refused": one.to.refused,
     })
