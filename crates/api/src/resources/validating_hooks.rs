@@ -3,8 +3,8 @@
 //! The agent that serves the request calls them, outside the state machine. A hook that does not
 //! respond refuses the change. Unchanged declarations pass, so that requests can be repeated.
 //!
-//! What a hook accepts while a batch is validated is recorded in the group's log. No agent calls the
-//! hook again for that request, so it cannot stop the batch half written.
+//! A request that all hooks accept while a batch is validated is recorded in the group's log. No agent
+//! calls a hook for it again, so hooks that fail or change afterwards cannot stop the batch half written.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -161,25 +161,26 @@ impl ValidationContext<'_> {
         }
         let manifest = at_length(|| holdfast_manifest::to_json(&proposed.without_secrets()));
         let manifest = manifest.map_err(|error| Refusal::field("spec", error.to_string()))?;
-        let accepted = self.call_hooks(&hooks_for_kind(&view, proposed.kind()), &manifest).await?;
+        let id = self.acceptance_id(&manifest);
+        let hooks = hooks_for_kind(&view, proposed.kind());
+        if hooks.is_empty() || context.deps.agreement.has_acceptance(actor, id) {
+            return Ok(());
+        }
+        self.call_hooks(&hooks, &manifest).await?;
         if self.session.is_some_and(|session| session.precedes_write) {
-            for id in accepted {
-                self.record_acceptance(id).await?;
-            }
+            self.record_acceptance(id).await?;
         }
         Ok(())
     }
 
-    /// Calls the hooks that have not accepted this request yet, and returns the ids of those calls.
     async fn call_hooks(
         &self,
         hooks: &[(&ResourceName, &Hook)],
         manifest: &Value,
-    ) -> Result<Vec<RequestId>, Refusal> {
+    ) -> Result<(), Refusal> {
         let deps = &self.context.deps;
         // The other half of the request's time is for the proposal.
         let deadline = Instant::now() + MAX_WAIT.min(self.within / 2);
-        let mut accepted = Vec::new();
         for &(name, hook) in hooks {
             let change = json!({
                 "hook": name.as_str(),
@@ -188,22 +189,18 @@ impl ValidationContext<'_> {
                 "parameters": hook.parameters,
                 "manifest": manifest,
             });
-            let id = self.call_id(hook, &change);
-            if deps.agreement.has_acceptance(self.actor, id) {
-                continue;
-            }
             let response = deps.validator.validate(name, hook, change);
             let result = timeout_at(deadline.min(Instant::now() + hook.timeout()), response).await;
             let timed_out = |_| CallResult::new(CallStatus::TimedOut, "it did not respond in time");
             require_success(name, &result.unwrap_or_else(timed_out))?;
-            accepted.push(id);
         }
-        Ok(accepted)
+        Ok(())
     }
 
-    /// Derives an id that is the same at every agent.
-    fn call_id(&self, hook: &Hook, change: &Value) -> RequestId {
-        let hash = Hash::of(format!("{change} {} {}", hook.url, self.request_id).as_bytes());
+    /// Derives an id that is the same at every agent, whichever hooks are declared.
+    fn acceptance_id(&self, manifest: &Value) -> RequestId {
+        let request = json!([self.actor.name, self.request_id, manifest]);
+        let hash = Hash::of(request.to_string().as_bytes());
         RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place])))
     }
 

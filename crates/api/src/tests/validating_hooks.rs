@@ -156,6 +156,35 @@ async fn another_agent_finishes_a_batch_without_calling_the_hook() {
 }
 
 #[tokio::test]
+async fn hooks_that_change_during_a_batch_apply_only_to_later_requests() {
+    let (node, channel, server) = with_hook("policy").await;
+    let request = |name: &str| apply(sample::service(&SERVICE.replace("shop", name)).to_proto());
+    let requests = [request("blog"), request("wiki")];
+    let mut client = RegistryServiceClient::new(channel.clone());
+    let session = format!("{}{WRITE_SUFFIX}", id());
+    for request in &requests {
+        client.apply_service(in_session(&session, request)).await.expect("the hook accepts it");
+    }
+    let [first, second] = requests;
+    client.apply_service(first).await.expect("it was validated");
+
+    let moved = hook("policy").replace("/in", "/moved");
+    assert_eq!(submit(&channel, batch(&[&moved, &hook("silent")])).await.errors, []);
+    client.apply_service(second).await.expect("it was validated");
+    assert_eq!(node.replica.view().borrow().services.len(), 3);
+    assert_eq!(server.received.lock().len(), 2);
+
+    // The acceptance of only one hook does not let a repeated request pass.
+    let later = request("news");
+    let session = format!("{}{WRITE_SUFFIX}", id());
+    let validated = client.apply_service(in_session(&session, &later)).await;
+    for result in [validated, client.apply_service(later).await] {
+        let status = result.expect_err("the new hook does not respond");
+        assert!(status.message().contains("hook silent"), "{status}");
+    }
+}
+
+#[tokio::test]
 async fn validations_that_call_a_hook_count_against_the_request_rate() {
     let (first, ..) = with_hook("policy").await;
     let config = ApiConfig { requests_per_second: 1, burst: 64, ..ApiConfig::default() };

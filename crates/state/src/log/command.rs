@@ -587,7 +587,7 @@ pub enum Command {
     },
     /// Records which answers a DNS provider has accepted.
     RecordDelivery(Box<holdfast_failover::delivery::ProviderReport>),
-    /// Records that a validating hook accepted a change. The entry's request id identifies the call.
+    /// Records that the validating hooks accepted the change that the entry's request id identifies.
     RecordAcceptance,
 }
 
