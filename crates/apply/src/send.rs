@@ -155,7 +155,8 @@ fn in_new_zone(
     let name = service.id.to_string();
     let warning =
         format!("service {name}: the cluster can validate it fully only after its zone is applied");
-    let (warnings, answers) = (vec![warning], Some(service.dns.name.to_string()));
+    let warnings = vec![warning];
+    let answers = Some(service.dns.name.to_string());
     Ok(Applied { kind: "service", name, changed: true, warnings, answers, ..Applied::default() })
 }
 
@@ -190,7 +191,8 @@ pub(crate) async fn judge_targets(
     documents: &[Manifest],
     applied: &mut [Applied],
 ) {
-    let (services, mut left) = (lints::names_of_services(documents), lints::MAX_NAME_LOOKUPS);
+    let services = lints::names_of_services(documents);
+    let mut left = lints::MAX_NAME_LOOKUPS;
     for (document, applied) in documents.iter().zip(applied) {
         if let Manifest::Zone(zone) = document
             && applied.changed
@@ -242,7 +244,8 @@ async fn resource(
         validate_only,
         ..Default::default()
     };
-    let (kind, name) = (resource.spec.kind().noun(), resource.name.to_string());
+    let kind = resource.spec.kind().noun();
+    let name = resource.name.to_string();
     let what = format!("apply {kind} {name}");
     let answer = client.settle(what, async |channel| {
         let request = client.request(message.clone());
@@ -300,7 +303,8 @@ pub async fn zone(
 ) -> Result<Applied, Failure> {
     let mut applied = zone_alone(client, zone, part, condition).await?;
     if applied.changed {
-        let (services, mut left) = (BTreeSet::new(), lints::MAX_NAME_LOOKUPS);
+        let services = BTreeSet::new();
+        let mut left = lints::MAX_NAME_LOOKUPS;
         let told = lints::without_target(client, zone, &services, &mut left).await;
         applied.warnings.extend(told);
     }

@@ -13,7 +13,10 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Starts the task if the agent can write beside its certificate.
 pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
-    let (Tls::Mutual { cert, .. }, true) = (&config.tls, config.renewal.enabled) else { return };
+    let Tls::Mutual { cert, .. } = &config.tls else { return };
+    if !config.renewal.enabled {
+        return;
+    }
     let parts = (group.clone(), cert.with_file_name("members"));
     tasks.run("members-file", parts, |(group, file)| async move {
         let mut written = String::new();
