@@ -72,7 +72,12 @@ pub struct ApprovedMove<'a> {
 impl FamilyAnswer {
     /// Returns `true` if a served endpoint may appear in the answers of a family.
     pub fn permits(&self, one: &Served, family: AddressFamily) -> bool {
-        self.endpoints.contains(&one.endpoint) == (self.family == family)
+        self.permits_family(family, self.endpoints.contains(&one.endpoint))
+    }
+
+    /// Listed endpoints answer only this answer's family, and all others only the other family.
+    pub(crate) fn permits_family(&self, family: AddressFamily, is_listed: bool) -> bool {
+        is_listed == (self.family == family)
     }
 }
 

@@ -31,6 +31,6 @@ impl<'a> FamilyIndex<'a> {
 
     /// As [`FamilyAnswer::permits`]; always `true` without a separate answer.
     pub(crate) fn permits(&self, served: &Served, family: AddressFamily) -> bool {
-        self.answer.is_none_or(|it| self.contains(&served.endpoint) == (it.family == family))
+        self.answer.is_none_or(|it| it.permits_family(family, self.contains(&served.endpoint)))
     }
 }
