@@ -154,10 +154,10 @@ pub enum ProposeError {
     #[error("the Raft group has no leader ({0}); see `holdfast cluster status`")]
     NoLeader(Attempts),
     /// A leader was found, without a quorum; the command was not accepted.
-    #[error("the Raft group has no quorum ({0}); see `holdfast cluster status`")]
+    #[error("the Raft group has no quorum ({0})")]
     NoQuorum(Attempts),
     /// The leader has too much to do; the command was not accepted.
-    #[error("the leader is overloaded ({0}); try again later")]
+    #[error("the leader is overloaded ({0})")]
     Overloaded(String),
     /// The audit store does not keep up or is full; the command was not accepted.
     #[error("the audit store refuses changes: {0}")]
@@ -188,10 +188,7 @@ pub enum ReadError {
     #[error("no leader with a quorum confirmed the read ({0}); a stale read is possible")]
     Unavailable(Attempts),
     /// This agent does not catch up with the leader in time.
-    #[error(
-        "this agent is at index {applied}, but the read needs {wanted}; try again, or allow a \
-         stale read"
-    )]
+    #[error("this agent is at index {applied}, but the read needs {wanted}")]
     Behind {
         /// Where it is.
         applied: u64,
