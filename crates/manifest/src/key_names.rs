@@ -1,22 +1,26 @@
 //! Translates the API's names for the fields of a check into manifest keys.
 
-use holdfast_types::spec::{BodyExpectation, CheckKind, HttpCheck, Service, SpecError};
+use holdfast_types::spec::{BodyExpectation, Check, CheckKind, HttpCheck, Service, SpecError};
+
+/// The API's name and the manifest's key of the fields whose key does not depend on their value.
+const FIXED_KEYS: [(&str, &str); 4] = [
+    ("expect_status", "expect.status"),
+    ("expect_rcode", "expect.rcode"),
+    ("expect_data", "expect.data"),
+    ("expect_body.pointer", "expect.body_pointer.pointer"),
+];
 
 /// Returns the manifest's path for a field such as `checks[web].expect_body`, if it differs.
 pub fn manifest_field_path(service: &Service, field: &str) -> Option<String> {
-    let (parent, name) = field.rsplit_once("].expect_")?;
-    let parent = format!("{parent}]");
-    let key = match name {
-        "status" | "rcode" | "data" => name,
-        "body.pointer" => "body_pointer.pointer",
-        "body" => match find_http_check(service, &parent)?.expect_body.as_ref()? {
-            BodyExpectation::Contains(_) => "body_contains",
-            BodyExpectation::Matches(_) => "body_matches",
-            BodyExpectation::Pointer { .. } => "body_pointer",
-        },
-        _ => return None,
-    };
-    Some(format!("{parent}.expect.{key}"))
+    for (parent, request) in service.checks.iter().flat_map(check_and_step_paths) {
+        let body = request.and_then(body_key).map(|key| ("expect_body", key));
+        for (name, key) in FIXED_KEYS.into_iter().chain(body) {
+            if field == format!("{parent}.{name}") {
+                return Some(format!("{parent}.{key}"));
+            }
+        }
+    }
+    None
 }
 
 /// Returns the error with its field named as in a manifest.
@@ -25,23 +29,25 @@ pub fn with_manifest_path(service: &Service, error: SpecError) -> SpecError {
     SpecError { field, problem: error.problem }
 }
 
-/// Finds the HTTP check or transaction step at a path such as `checks[order].steps[login]`.
-fn find_http_check<'a>(service: &'a Service, path: &str) -> Option<&'a HttpCheck> {
-    for check in &service.checks {
-        let prefix = format!("checks[{}]", check.name);
-        let Some(rest) = path.strip_prefix(prefix.as_str()) else { continue };
-        match &check.kind {
-            CheckKind::Http(request) => return Some(request),
-            CheckKind::Transaction(transaction) => {
-                let (_, step) = transaction
-                    .all_steps()
-                    .find(|(list, step)| rest == format!(".{list}[{}]", step.name))?;
-                return Some(&step.request);
-            }
-            _ => {}
-        }
+/// Returns the path of a check, or those of its steps, each with its HTTP request if it has one.
+fn check_and_step_paths(check: &Check) -> Vec<(String, Option<&HttpCheck>)> {
+    let path = format!("checks[{}]", check.name);
+    match &check.kind {
+        CheckKind::Http(request) => vec![(path, Some(request))],
+        CheckKind::Transaction(transaction) => transaction
+            .all_steps()
+            .map(|(list, step)| (format!("{path}.{list}[{}]", step.name), Some(&step.request)))
+            .collect(),
+        _ => vec![(path, None)],
     }
-    None
+}
+
+fn body_key(request: &HttpCheck) -> Option<&'static str> {
+    Some(match request.expect_body.as_ref()? {
+        BodyExpectation::Contains(_) => "expect.body_contains",
+        BodyExpectation::Matches(_) => "expect.body_matches",
+        BodyExpectation::Pointer { .. } => "expect.body_pointer",
+    })
 }
 
 #[cfg(test)]
