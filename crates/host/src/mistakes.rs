@@ -73,15 +73,7 @@ pub fn of_type(
         || wanted.to_owned(),
         |(_, least, most)| format!("a whole number from {least} to {most} is required"),
     );
-    Some(format!("{key}{value}{TYPE_MISMATCH}{wanted}"))
-}
-
-/// Joins the value and the expected type in a message of [`of_type`].
-const TYPE_MISMATCH: &str = " is written, and ";
-
-/// Returns `true` for a message of [`of_type`]. Parser errors are passed on only as text.
-pub fn is_type_mismatch(message: &str) -> bool {
-    message.contains(TYPE_MISMATCH)
+    Some(format!("{key}{value} is written, and {wanted}"))
 }
 
 /// The problem of a value, with what the value holds that looks like something else.
@@ -131,6 +123,8 @@ fn names_secret(line: &str) -> bool {
 }
 
 /// Returns the Rust type that the parser's message names, and its description for users.
+///
+/// Serde reports the expected type only as text.
 fn expected_type(message: &str) -> Option<(&'static str, &'static str)> {
     let types = [
         ("u8", "a whole number from 0 to 255 is required"),
@@ -245,12 +239,5 @@ mod tests {
         assert!(told(beside, "a string").starts_with("name: [hunter2] is written"));
         let table = "[a.headers]\nb = 1\n[c]\nname = ^[\"hunter2\"]";
         assert!(told(table, "a string").starts_with("name: [\"hunter2\"] is written"));
-    }
-
-    #[test]
-    fn a_type_mismatch_is_recognized() {
-        let message = of_type("invalid u8", "tier = x", Some((1, 8)), &[]).expect("a known type");
-        assert!(is_type_mismatch(&message), "{message}");
-        assert!(!is_type_mismatch("unknown field `tier`"));
     }
 }

@@ -47,10 +47,10 @@ pub enum ManifestError {
     },
     /// The text is not of the right shape.
     #[error("{place}{message}")]
-    Shape { place: TextPosition, message: String },
+    Shape { place: TextPosition, message: String, cause: ErrorCause },
     /// The shape is right, and what it says is not possible.
     #[error("document {number} ({what}): {}", holdfast_wire::wording::reworded(&error.to_string()))]
-    Impossible { number: usize, what: String, error: SpecError },
+    Impossible { number: usize, what: String, error: SpecError, cause: ErrorCause },
     /// The specification cannot be written in this language.
     #[error("cannot be written: {0}")]
     Export(String),
@@ -59,7 +59,23 @@ pub enum ManifestError {
     In { path: PathBuf, error: Box<ManifestError> },
 }
 
+/// The cause of an error, as far as it affects the explanation or the next step.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ErrorCause {
+    /// A value has the wrong type.
+    WrongType,
+    /// A variable was not replaced by a value. It has no key if it is malformed.
+    Variable { key: Option<String> },
+    /// Any other cause.
+    Other,
+}
+
 impl ManifestError {
+    /// Creates a [`Self::Shape`] error without a particular cause.
+    pub(crate) fn shape(position: Option<(u64, u64)>, message: String) -> Self {
+        Self::Shape { place: TextPosition(position), message, cause: ErrorCause::Other }
+    }
+
     /// The line and the column, if they are known.
     pub fn position(&self) -> Option<(u64, u64)> {
         match self {
@@ -83,11 +99,9 @@ impl ManifestError {
                 );
             }
             Self::UnknownFormat { .. } => "rename the file",
-            Self::Shape { message: told, .. }
-            | Self::Impossible { error: SpecError { problem: told, .. }, .. }
-                if variables::is_unfilled(told) =>
-            {
-                return format!("{}; nothing was sent", variables::next_step(told));
+            Self::Shape { cause: ErrorCause::Variable { key }, .. }
+            | Self::Impossible { cause: ErrorCause::Variable { key }, .. } => {
+                return format!("{}; nothing was sent", variables::next_step(key.as_deref()));
             }
             Self::Impossible { error, .. } => error.remedy().unwrap_or("correct the manifest"),
             _ => "correct the manifest",
@@ -100,10 +114,8 @@ impl ManifestError {
         let step = match self {
             Self::Printed { .. } => return self.next_step(),
             Self::RequestLimit { .. } => "split the manifests into several requests",
-            Self::Shape { message, .. }
-            | Self::Impossible { error: SpecError { problem: message, .. }, .. }
-                if variables::is_unfilled(message) =>
-            {
+            Self::Shape { cause: ErrorCause::Variable { .. }, .. }
+            | Self::Impossible { cause: ErrorCause::Variable { .. }, .. } => {
                 "give its value in the request's field `variables`, which acts as --set"
             }
             Self::Impossible { error, .. } => error.remedy().unwrap_or("correct the manifest"),

@@ -73,7 +73,7 @@ use serde_json::Value;
 use serde_saphyr::NonFiniteFloatPolicy;
 
 pub use self::check::ineffective_keys;
-pub use self::error::{ManifestError, TextPosition};
+pub use self::error::{ErrorCause, ManifestError, TextPosition};
 pub use self::guards::with_empty_keys;
 use self::metadata::Metadata;
 pub use self::non_manifests::{is_empty, is_foreign, manifest_command};
@@ -156,9 +156,8 @@ fn deserialize_documents(text: &str, format: Format) -> Result<Vec<Document>, Ma
         return Err(ManifestError::TooLarge { bytes: text.len() });
     }
     if let Some((place, value)) = quotes::in_typographic_quotes(text, b'#') {
-        let place = TextPosition(Some(place));
         let message = format!("{value} is in typographic quotes; use straight ones");
-        return Err(ManifestError::Shape { place, message });
+        return Err(ManifestError::shape(Some(place), message));
     }
     let documents = match format {
         Format::Yaml => parse_yaml(text).map_err(|error| match error {
@@ -171,7 +170,7 @@ fn deserialize_documents(text: &str, format: Format) -> Result<Vec<Document>, Ma
             }
             _ => error,
         })?,
-        Format::Toml => vec![toml_document(text).map_err(|e| toml_error(text, &e))?],
+        Format::Toml => vec![read_toml(text)?],
     };
     if documents.is_empty() {
         return Err(ManifestError::Empty);
@@ -343,55 +342,61 @@ fn read_yaml(text: &str) -> Result<Vec<Document>, ManifestError> {
     if documents > MAX_DOCUMENTS + 1 {
         return Err(ManifestError::TooMany { documents });
     }
-    yaml_documents(text).map_err(|(place, message)| {
-        if variables::is_unfilled(&message) {
-            return ManifestError::Shape { place: TextPosition(place), message };
-        }
-        if let Some(message) = parse_errors::beyond_limit(&message) {
-            return ManifestError::Shape { place: TextPosition(place), message };
-        }
-        let is_json = text.trim_start().starts_with(['{', '[']);
-        let text = match is_json {
-            true => Cow::Owned(parse_errors::without_tabs(text)),
-            false => Cow::Borrowed(text),
-        };
-        let refusal = |changed: &str| {
-            // The change can turn a quoted text into aliases that no limit has seen.
-            if untrusted::expands_beyond_its_length(changed) {
-                return None;
-            }
-            yaml_documents(changed).err().map(|(_, words)| words)
-        };
-        let (place, message) =
-            if !is_json && let Some((place, message)) = indent::misplaced(&text, &message) {
-                (Some(place), message)
-            } else if !parse_errors::has_odd_line(&text)
-                && let Some(keys) = valid_keys::keys(&text, place, &message, ':', refusal)
-            {
-                (place, parse_errors::needs_keys(&keys))
-            } else {
-                (place, parse_errors::in_words(message, &text, place))
-            };
-        ManifestError::Shape { place: TextPosition(place), message }
+    let (result, variable_error) = variables::catch_error(|| yaml_documents(text));
+    result.map_err(|(place, message)| match variable_error {
+        Some(cause) => ManifestError::Shape { place: TextPosition(place), message, cause },
+        None => yaml_error(text, (place, message)),
     })
 }
 
-fn toml_error(text: &str, error: &toml::de::Error) -> ManifestError {
-    let place = mistakes::position_of(text, error);
+fn yaml_error(text: &str, (place, message): ParserError) -> ManifestError {
+    if let Some(message) = parse_errors::beyond_limit(&message) {
+        return ManifestError::shape(place, message);
+    }
+    let is_json = text.trim_start().starts_with(['{', '[']);
+    let text = match is_json {
+        true => Cow::Owned(parse_errors::without_tabs(text)),
+        false => Cow::Borrowed(text),
+    };
+    if !is_json && let Some((place, message)) = indent::misplaced(&text, &message) {
+        return ManifestError::shape(Some(place), message);
+    }
+    let refusal = |changed: &str| {
+        // The change can turn a quoted text into aliases that no limit has seen.
+        if untrusted::expands_beyond_its_length(changed) {
+            return None;
+        }
+        yaml_documents(changed).err().map(|(_, words)| words)
+    };
+    if !parse_errors::has_odd_line(&text)
+        && let Some(keys) = valid_keys::keys(&text, place, &message, ':', refusal)
+    {
+        return ManifestError::shape(place, parse_errors::needs_keys(&keys));
+    }
+    parse_errors::to_manifest_error(message, &text, place)
+}
+
+fn read_toml(text: &str) -> Result<Document, ManifestError> {
+    let (result, variable_error) = variables::catch_error(|| toml_document(text));
+    result.map_err(|error| {
+        let place = mistakes::position_of(text, &error);
+        let message = error.message().to_owned();
+        match variable_error {
+            Some(cause) => ManifestError::Shape { place: TextPosition(place), message, cause },
+            None => toml_error(text, (place, message)),
+        }
+    })
+}
+
+fn toml_error(text: &str, (place, message): ParserError) -> ManifestError {
     let refusal = |changed: &str| {
         let error = toml_document(changed).err()?;
         Some(error.message().to_owned())
     };
-    let message = match valid_keys::keys(text, place, error.message(), '=', refusal) {
-        _ if variables::is_unfilled(error.message()) => error.message().to_owned(),
-        Some(keys) => parse_errors::needs_keys(&keys),
-        None => parse_errors::in_words(
-            error.message().to_owned(),
-            &parse_errors::without_tabs(text),
-            place,
-        ),
-    };
-    ManifestError::Shape { place: TextPosition(place), message }
+    match valid_keys::keys(text, place, &message, '=', refusal) {
+        Some(keys) => ManifestError::shape(place, parse_errors::needs_keys(&keys)),
+        None => parse_errors::to_manifest_error(message, &parse_errors::without_tabs(text), place),
+    }
 }
 
 /// A document as it is written.
@@ -562,6 +567,7 @@ impl Document {
             number,
             what,
             error: parse_errors::explained(error),
+            cause: ErrorCause::Other,
         };
         let manifest = match self.spec {
             Form::Service(form) => {

@@ -1,4 +1,6 @@
 //! Rewrites YAML and TOML parser errors in manifest terms.
+//!
+//! Serde reports errors only as text, so this module matches the wording of serde and the parsers.
 
 use holdfast_host::mistakes;
 use holdfast_host::saved::{find_yaml_lookalike_character, lookalike};
@@ -7,7 +9,7 @@ use holdfast_ops::resource::{Receiver, ResourceSpec};
 use holdfast_types::spec::SpecError;
 
 use super::variables;
-use crate::quotes;
+use crate::{ErrorCause, ManifestError, TextPosition, quotes};
 
 /// Where in a text: line and column, from 1.
 type Position = (u64, u64);
@@ -30,24 +32,57 @@ pub(super) const RANGES: [(&str, u32, u32); 11] = [
 /// What is said of a variable that the parser takes for a bracket.
 const NEEDS_QUOTES: &str = "inside { } and [ ], a value that contains ${ must be quoted";
 
+/// The standard library's error for an address, which does not repeat the value.
+const INVALID_IP: &str = "invalid IP address";
+
+/// Converts the parser's message about a position.
+pub(super) fn to_manifest_error(
+    message: String,
+    text: &str,
+    position: Option<Position>,
+) -> ManifestError {
+    let is_wrong_type = describe_wrong_type(&message, text, position).is_some()
+        && describe_lookalike(text, position).is_none();
+    let cause = if is_wrong_type || message.contains(INVALID_IP) {
+        ErrorCause::WrongType
+    } else {
+        ErrorCause::Other
+    };
+    let message = in_words(message, text, position);
+    ManifestError::Shape { place: TextPosition(position), message, cause }
+}
+
+fn line_at(text: &str, position: Option<Position>) -> Option<&str> {
+    position.and_then(|(line, _)| text.lines().nth(usize::try_from(line).ok()? - 1))
+}
+
+/// Names a character that only looks like syntax, preferably in the line of the error.
+fn describe_lookalike(text: &str, position: Option<Position>) -> Option<String> {
+    if let Some(odd) = line_at(text, position).and_then(lookalike) {
+        return Some(format!("the line contains {odd}"));
+    }
+    let (number, odd) = find_yaml_lookalike_character(text)?;
+    Some(format!("line {number} contains {odd}"))
+}
+
+fn describe_wrong_type(message: &str, text: &str, position: Option<Position>) -> Option<String> {
+    // An empty YAML value has its own message.
+    of_type(message, text, position).filter(|_| !message.contains("unit value"))
+}
+
 /// What is wrong at this place, as far as the parser's words can be bettered.
-pub(super) fn in_words(message: String, text: &str, position: Option<Position>) -> String {
-    let line = position.and_then(|(line, _)| text.lines().nth(usize::try_from(line).ok()? - 1));
-    if let Some(odd) = line.and_then(lookalike) {
-        return format!("the line contains {odd} ({message})");
+fn in_words(message: String, text: &str, position: Option<Position>) -> String {
+    if let Some(problem) = describe_lookalike(text, position) {
+        return format!("{problem} ({message})");
     }
-    if let Some((number, odd)) = find_yaml_lookalike_character(text) {
-        return format!("line {number} contains {odd} ({message})");
-    }
-    // An empty value of YAML has words of its own.
-    let of_type = of_type(&message, text, position);
-    if let Some(told) = of_type.filter(|_| !message.contains("unit value")) {
-        return format!("{told}; correct the value, or omit the key");
+    if let Some(problem) = describe_wrong_type(&message, text, position) {
+        return format!("{problem}; correct the value, or omit the key");
     }
     if let Some((number, why)) = odd_marker(text).or_else(|| title(text)) {
         return format!("line {number} {why} ({message})");
     }
-    if message.contains("expected ',' or") && line.is_some_and(has_bare_variable) {
+    if message.contains("expected ',' or") && line_at(text, position).is_some_and(has_bare_variable)
+    {
         return NEEDS_QUOTES.to_owned();
     }
     let known = [

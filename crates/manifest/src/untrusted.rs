@@ -18,8 +18,7 @@ use serde_saphyr::NonFiniteFloatPolicy;
 
 use crate::{
     Attachments, Document, Form, Format, Manifest, ManifestError, ParserError, Resolver,
-    TextPosition, deserialize_documents, from_yaml_with_options, indent, marked, parse_errors,
-    variables,
+    deserialize_documents, from_yaml_with_options, indent, marked, parse_errors, variables,
 };
 
 /// The size limit of the text of a request.
@@ -51,8 +50,8 @@ pub fn parse_untrusted(
     if text.len() > MAX_REQUEST_BYTES {
         return Err(limit_exceeded_errors(MAX_REQUEST_BYTES, "bytes"));
     }
-    let text = saved::text(text.into())
-        .map_err(|message| vec![ManifestError::Shape { place: TextPosition(None), message }])?;
+    let text =
+        saved::text(text.into()).map_err(|message| vec![ManifestError::shape(None, message)])?;
     let is_json = format == Format::Yaml && text.trim_start().starts_with(['{', '[']);
     let text = if is_json { marked(&text) } else { text };
     if format == Format::Yaml {
@@ -140,18 +139,17 @@ fn convert_scan_error(text: &str, is_json: bool, (place, message): ParserError) 
         return ManifestError::RequestLimit { limit, unit };
     }
     if let Some(message) = parse_errors::beyond_limit(&message) {
-        return ManifestError::Shape { place: TextPosition(place), message };
+        return ManifestError::shape(place, message);
     }
     if !is_json
         && let Some((place, message)) =
             place.and_then(|(line, _)| indent::find_indent_error_at_line(text, line))
     {
-        return ManifestError::Shape { place: TextPosition(Some(place)), message };
+        return ManifestError::shape(Some(place), message);
     }
     let text =
         if is_json { Cow::Owned(parse_errors::without_tabs(text)) } else { Cow::Borrowed(text) };
-    let message = parse_errors::in_words(message, &text, place);
-    ManifestError::Shape { place: TextPosition(place), message }
+    parse_errors::to_manifest_error(message, &text, place)
 }
 
 /// The parser stops at its first error, so a text that has one is read again document by document.

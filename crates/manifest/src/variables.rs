@@ -14,6 +14,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub(super) use self::unset::explain_variable_error;
+use crate::ErrorCause;
 
 /// What begins a variable.
 const OPEN: &str = "${";
@@ -26,6 +27,8 @@ thread_local! {
         const { RefCell::new(Variables { values: None, met: RefCell::new(BTreeSet::new()) }) };
     /// The bytes that variables may still insert; 0 once the limit is exceeded.
     static BYTES_LEFT: Cell<usize> = const { Cell::new(usize::MAX) };
+    /// The cause of the last failed substitution. Serde passes on only an error's message.
+    static LAST_ERROR: Cell<Option<ErrorCause>> = const { Cell::new(None) };
 }
 
 /// The values of variables, and the variables that manifests have.
@@ -74,15 +77,20 @@ pub fn keys_in(text: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// Returns `true` for an error about a variable, which starts with the variable's own syntax.
-/// Serde passes errors on only as text.
-pub(super) fn is_unfilled(message: &str) -> bool {
-    message.starts_with(OPEN)
+/// Calls `read`. Also returns the cause if it met a variable that cannot be filled.
+pub(super) fn catch_error<T>(read: impl FnOnce() -> T) -> (T, Option<ErrorCause>) {
+    LAST_ERROR.set(None);
+    let result = read();
+    (result, LAST_ERROR.take())
 }
 
-/// What to do about a variable that cannot be filled, as `message` says.
-pub(super) fn next_step(message: &str) -> String {
-    let key = keys_in(message).next().unwrap_or("KEY");
+fn record_error(key: Option<&str>) {
+    LAST_ERROR.set(Some(ErrorCause::Variable { key: key.map(str::to_owned) }));
+}
+
+/// Returns the next step for a variable that cannot be filled.
+pub(super) fn next_step(key: Option<&str>) -> String {
+    let key = key.unwrap_or("KEY");
     format!(
         "add --set {key}=VALUE, or write ${{{key}:-DEFAULT}} and use --variables; $${{ then stands \
          for the text ${{"
@@ -121,6 +129,7 @@ impl Variables {
                 continue;
             }
             let Some((variable, behind)) = after.split_once('}') else {
+                record_error(None);
                 // What follows may be a secret.
                 return Err(format!("{OPEN} has no closing }}"));
             };
@@ -149,7 +158,9 @@ impl Variables {
             let known = self.values.iter().flat_map(BTreeMap::keys);
             let known: Vec<&str> = known.map(String::as_str).collect();
             // What is no key may be a part of a secret.
-            let key = if key.chars().all(is_of_key) { key } else { "…" };
+            let key = key.chars().all(is_of_key).then_some(key);
+            record_error(key.filter(|key| !key.is_empty()));
+            let key = key.unwrap_or("…");
             match known.is_empty() {
                 true => format!("{OPEN}{key}}} has no value and no default"),
                 false => format!("{OPEN}{key}}} has no value; --set gives {}", known.join(", ")),
@@ -283,6 +294,19 @@ spec:
             let (error, next) = refusal(&SERVICE.replace("type: tcp", &check));
             assert!(error.contains(told) && !error.contains("hunter2"), "{error}");
             assert!(next.starts_with("add --set KEY=VALUE, or write ${KEY:-DEFAULT}"), "{next}");
+        }
+    }
+
+    #[test]
+    fn a_missing_variable_does_not_affect_the_next_error() {
+        for (text, format, step) in [
+            ("kind = \"${KIND}\"", Format::Toml, "add --set KIND=VALUE"),
+            ("kind = ", Format::Toml, "correct the manifest"),
+            ("kind: ${KIND}", Format::Yaml, "add --set KIND=VALUE"),
+            ("kind: Unknown", Format::Yaml, "correct the manifest"),
+        ] {
+            let error = read_with(&[], text, format).0.expect_err(text);
+            assert!(error.next_step().starts_with(step), "{text}: {}", error.next_step());
         }
     }
 

@@ -1,43 +1,45 @@
 //! Errors of values in which a variable stayed text: they are told as a missing `--set`.
 
-use holdfast_host::mistakes::is_type_mismatch;
 use holdfast_types::spec::SpecError;
 
 use super::{NOT_EXPANDED_MESSAGE, OPEN, current, keys_in};
-use crate::{ManifestError, TextPosition, parse_errors};
-
-/// The standard library's error for an address, which does not repeat the value.
-const INVALID_IP: &str = "invalid IP address";
+use crate::{ErrorCause, ManifestError, TextPosition, parse_errors};
 
 /// The error of a manifest, in words about the variable that its value has.
-pub(crate) fn explain_variable_error(error: ManifestError, text: &str) -> ManifestError {
+pub(crate) fn explain_variable_error(mut error: ManifestError, text: &str) -> ManifestError {
     if !current(|variables| variables.are_text()) {
         return error;
     }
+    let Some(key) = unexpanded_key(&error, text).map(str::to_owned) else { return error };
+    if let ManifestError::Shape { message, cause, .. }
+    | ManifestError::Impossible { error: SpecError { problem: message, .. }, cause, .. } =
+        &mut error
+    {
+        *message = format!("{OPEN}{key}}} {NOT_EXPANDED_MESSAGE}");
+        *cause = ErrorCause::Variable { key: Some(key) };
+    }
+    error
+}
+
+/// Returns the key of a variable in the rejected value.
+///
+/// Neither serde's errors nor the stored [`SpecError`] have a field for that value. They quote it,
+/// so this looks for the user's `${KEY}` in them, whatever their wording.
+fn unexpanded_key<'a>(error: &'a ManifestError, text: &'a str) -> Option<&'a str> {
     match error {
-        ManifestError::Shape { place, message } => {
-            let key = keys_in(&message).next().or_else(|| key_at(text, place, &message));
-            let message = key.map(unexpanded_variable_message).unwrap_or(message);
-            ManifestError::Shape { place, message }
+        ManifestError::Shape { place, message, cause: ErrorCause::WrongType } => {
+            keys_in(message).next().or_else(|| key_at(text, *place))
         }
-        ManifestError::Impossible { number, what, error: SpecError { field, problem } } => {
-            let key = keys_in(&problem).chain(keys_in(&field)).next();
-            let problem = key.map(unexpanded_variable_message).unwrap_or(problem);
-            ManifestError::Impossible { number, what, error: SpecError { field, problem } }
+        ManifestError::Shape { message, .. } => keys_in(message).next(),
+        ManifestError::Impossible { error, .. } => {
+            keys_in(&error.problem).chain(keys_in(&error.field)).next()
         }
-        other => other,
+        _ => None,
     }
 }
 
-fn unexpanded_variable_message(key: &str) -> String {
-    format!("{OPEN}{key}}} {NOT_EXPANDED_MESSAGE}")
-}
-
-/// The key of the variable in the value at a place, if `message` is about that value and does not repeat it.
-fn key_at<'t>(text: &'t str, place: TextPosition, message: &str) -> Option<&'t str> {
-    if !is_type_mismatch(message) && !message.contains(INVALID_IP) {
-        return None;
-    }
+/// Returns the key of the variable in the value at a position.
+fn key_at(text: &str, place: TextPosition) -> Option<&str> {
     let (_, behind) = parse_errors::value_at(text, place.0?)?;
     let value = match behind.chars().next() {
         Some(quote @ ('"' | '\'')) => behind[1..].split(quote).next(),
