@@ -26,6 +26,7 @@ use crate::outbound::{Origin, header_map};
 use crate::proxy::{self, Proxy};
 use crate::secret::Secret;
 use crate::tls::{Authorities, Tls};
+use crate::transfer_error::TransferError;
 
 /// The most bytes of an answer's body that are read.
 pub(crate) const MOST_OF_BODY: usize = 64 * 1024;
@@ -198,7 +199,7 @@ impl Http {
         let connected = timeout_at(deadline, self.connect(post, &mut connection)).await;
         let unconnected =
             |_| Delivery::later(format!("it did not accept the request within {limit} s"));
-        let mut sender = connected.map_err(unconnected)??;
+        let mut sender = connected.map_err(unconnected)?.map_err(|error| error.delivery)?;
         let answered = timeout_at(deadline, sender.send_request(request)).await;
         let note = self.tls.files.withheld(&Origin::of(&post.url)).unwrap_or_default();
         match answered {
@@ -223,7 +224,7 @@ impl Http {
         protocol: Option<&[u8]>,
     ) -> Result<Box<dyn Stream>, Delivery> {
         let proxy = self.proxy_to(&Origin::of(&post.url)).await?;
-        self.stream_through(proxy, post, protocol).await
+        self.stream_through(proxy, post, protocol).await.map_err(|error| error.delivery)
     }
 
     async fn stream_through(
@@ -231,7 +232,7 @@ impl Http {
         proxy: Option<Proxy>,
         post: &Post,
         protocol: Option<&[u8]>,
-    ) -> Result<Box<dyn Stream>, Delivery> {
+    ) -> Result<Box<dyn Stream>, TransferError> {
         let server = Origin::of(&post.url);
         let stream = self.open_transport(proxy, &server, post.at).await?;
         self.tls.secure(stream, &server, protocol, &post.authorities, post.at).await
@@ -243,7 +244,7 @@ impl Http {
         proxy: Option<Proxy>,
         server: &Origin,
         at: Timestamp,
-    ) -> Result<Box<dyn Stream>, Delivery> {
+    ) -> Result<Box<dyn Stream>, TransferError> {
         let stream: Box<dyn Stream> = match proxy {
             Some(proxy) => proxy.tunnel(self.reach(&proxy, at).await?, server).await?,
             None => Box::new(self.dialer.connect(&server.host, server.port).await?),
@@ -271,7 +272,7 @@ impl Http {
         &self,
         post: &Post,
         connection: &mut JoinSet<()>,
-    ) -> Result<Sender, Delivery> {
+    ) -> Result<Sender, TransferError> {
         let server = Origin::of(&post.url);
         let mut headers = self.tls.files.credentials(&server).await?.headers;
         let (stream, forward_to) = match self.proxy_to(&server).await? {

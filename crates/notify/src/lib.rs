@@ -48,6 +48,7 @@ mod template;
 mod text;
 mod tls;
 mod transfer;
+mod transfer_error;
 mod webhook;
 
 pub use alertmanager::{Alertmanager, RepeatedAlert};
@@ -69,4 +70,5 @@ pub use slack::{SlackBot, SlackWebhook};
 pub use smtp::Smtp;
 pub use teams::Teams;
 pub use transfer::{FileAnswer, FileRequest};
+pub use transfer_error::{TransferError, TrustFailure, UntrustedServer};
 pub use webhook::{Webhook, WebhookOptions};

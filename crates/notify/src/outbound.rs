@@ -17,10 +17,9 @@ use tokio::time::{Instant, timeout};
 use url::Url;
 
 use crate::delivery::Delivery;
-use crate::failure_text::CERT_FILE_VARIABLE;
 use crate::proxy::Proxies;
 use crate::secret::Secret;
-use crate::tls::{authorities_in, identity_in, read_authorities};
+use crate::tls::{CERT_FILE_VARIABLE, authorities_in, identity_in, read_authorities};
 
 /// The age at which files are read again.
 const FRESH: Duration = Duration::from_secs(60);

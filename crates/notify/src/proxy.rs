@@ -17,6 +17,7 @@ use crate::http::{Http, Stream};
 use crate::outbound::Origin;
 use crate::resolver::{BRIEF_LOOKUP, LOOKUP};
 use crate::secret::Secret;
+use crate::transfer_error::TransferError;
 
 /// The most bytes of a proxy's response to `CONNECT`.
 const LONGEST_HEAD: usize = 16 * 1024;
@@ -147,7 +148,7 @@ impl Http {
         &self,
         proxy: &Proxy,
         at: Timestamp,
-    ) -> Result<Box<dyn Stream>, Delivery> {
+    ) -> Result<Box<dyn Stream>, TransferError> {
         let Origin { host, port, .. } = &proxy.origin;
         let reached = async {
             let found = self.dialer.names.resolve(host, LOOKUP).await.map_err(Delivery::later)?;
@@ -157,12 +158,7 @@ impl Http {
             tls.files.declaration = None;
             tls.secure(tcp, &proxy.origin, None, &None, at).await
         };
-        reached.await.map_err(|failed| match failed {
-            Delivery::Later { reason, .. } => {
-                Delivery::later(format!("proxy {}: {reason}", proxy.origin.authority()))
-            }
-            other => other,
-        })
+        reached.await.map_err(|error| error.at_proxy(&proxy.origin.authority()))
     }
 }
 

@@ -15,10 +15,13 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use crate::delivery::Delivery;
-use crate::failure_text::ADD_OUTBOUND_CA;
 use crate::http::Stream;
 use crate::outbound::{Files, Origin};
 use crate::secret::Secret;
+use crate::transfer_error::{TransferError, TrustFailure, UntrustedServer};
+
+/// The environment variable that names additional CA certificates.
+pub(crate) const CERT_FILE_VARIABLE: &str = "SSL_CERT_FILE";
 
 /// Certificate authorities that one receiver trusts, or none for those of this machine.
 pub(crate) type Authorities = Option<Arc<RootCertStore>>;
@@ -78,7 +81,8 @@ impl Tls {
         at: Timestamp,
     ) -> Result<Box<dyn Stream>, Delivery> {
         let server = Origin::tls(host, stream.peer_addr().map_or(0, |peer| peer.port()));
-        self.secure(Box::new(stream), &server, protocol, authorities, at).await
+        let secured = self.secure(Box::new(stream), &server, protocol, authorities, at).await;
+        secured.map_err(|error| error.delivery)
     }
 
     /// Shakes hands if the server speaks TLS, and asks for `protocol` by ALPN.
@@ -89,7 +93,7 @@ impl Tls {
         protocol: Option<&[u8]>,
         authorities: &Authorities,
         at: Timestamp,
-    ) -> Result<Box<dyn Stream>, Delivery> {
+    ) -> Result<Box<dyn Stream>, TransferError> {
         if !server.is_tls {
             return Ok(stream);
         }
@@ -104,10 +108,11 @@ impl Tls {
         protocol: Option<&[u8]>,
         authorities: &Authorities,
         at: Timestamp,
-    ) -> Result<TlsStream<Box<dyn Stream>>, Delivery> {
+    ) -> Result<TlsStream<Box<dyn Stream>>, TransferError> {
         let name = ServerName::try_from(server.host.clone());
         let name =
             name.map_err(|_| Delivery::Broken("its host name is not valid for TLS".into()))?;
+        let mut is_cert_file_unusable = false;
         let (roots, note) = match authorities {
             Some(declared) => (declared.clone(), String::new()),
             None => {
@@ -115,9 +120,15 @@ impl Tls {
                 if let Some(why) =
                     loaded.cert_file_problem.as_ref().filter(|_| loaded.roots.is_empty())
                 {
-                    return Err(Delivery::later(why.clone()));
+                    let failure = TrustFailure::UnusableCertFile;
+                    let untrusted = Some(UntrustedServer { failure, problem: why.clone() });
+                    return Err(TransferError {
+                        delivery: Delivery::later(why.clone()),
+                        untrusted,
+                    });
                 }
                 let problem = loaded.ca.as_ref().err().or(loaded.cert_file_problem.as_ref());
+                is_cert_file_unusable = loaded.ca.is_ok() && loaded.cert_file_problem.is_some();
                 let note = problem.map(|why| format!("; {why}"));
                 (loaded.roots.clone(), note.unwrap_or_default())
             }
@@ -125,7 +136,7 @@ impl Tls {
         if roots.is_empty() {
             return Err(Delivery::later(format!(
                 "this agent's host has no CA certificates; install the package ca-certificates{note}"
-            )));
+            )).into());
         }
         let identity = self.files.credentials(server).await?.identity;
         let config = ClientConfig::builder_with_details(
@@ -144,12 +155,19 @@ impl Tls {
         config.alpn_protocols.extend(protocol.map(<[u8]>::to_vec));
         let shaken = TlsConnector::from(Arc::new(config)).connect(name, stream).await;
         let failed = |error: std::io::Error| {
-            let next = match (error.to_string().contains("UnknownIssuer"), authorities) {
-                (false, _) => "",
-                (true, None) => ADD_OUTBOUND_CA,
-                (true, Some(_)) => "; add its CA to its ca_pem or ca",
+            let failure = TrustFailure::from_handshake(&error, is_cert_file_unusable);
+            let advice = match (failure, authorities) {
+                (Some(TrustFailure::UnknownIssuer), None) => "; add its CA to outbound.ca",
+                (Some(TrustFailure::UnknownIssuer), Some(_)) => "; add its CA to its ca_pem or ca",
+                _ => "",
             };
-            Delivery::later(format!("the TLS handshake failed: {error}{next}{note}"))
+            let describe =
+                |advice: &str| format!("the TLS handshake failed: {error}{advice}{note}");
+            TransferError {
+                delivery: Delivery::later(describe(advice)),
+                untrusted: failure
+                    .map(|failure| UntrustedServer { failure, problem: describe("") }),
+            }
         };
         shaken.map_err(failed)
     }

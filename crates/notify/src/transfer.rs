@@ -18,6 +18,7 @@ use crate::delivery::{Delivery, cleaned};
 use crate::http::{MOST_OF_BODY, Post, broken_off, pause_in};
 use crate::secret::Secret;
 use crate::tls::authorities_in;
+use crate::transfer_error::TransferError;
 
 /// Bytes of an answer that earn it the time limit once more.
 const STRIDE: usize = 8 << 20;
@@ -70,6 +71,14 @@ impl Courier {
 
     /// Sends a request once, and reads the whole answer. Errors: why there is none.
     pub async fn transfer(&self, request: FileRequest<'_>) -> Result<FileAnswer, Delivery> {
+        self.transfer_with_cause(request).await.map_err(|error| error.delivery)
+    }
+
+    /// As [`Self::transfer`], for callers that give their own advice about an untrusted server.
+    pub async fn transfer_with_cause(
+        &self,
+        request: FileRequest<'_>,
+    ) -> Result<FileAnswer, TransferError> {
         let FileRequest { method, url, headers, body, ca_pem, limit, most, at } = request;
         let post = Post {
             method,
@@ -93,7 +102,7 @@ impl Courier {
         let answered = answered.map_err(|_| late("did not respond"))?;
         let response = answered.map_err(|error| Delivery::unanswered(broken_off(&error)))?;
         if response.status().as_u16() == 407 {
-            return Err(crate::proxy::refusal(407));
+            return Err(crate::proxy::refusal(407).into());
         }
         let mut answer = read(response, deadline, limit, most, at).await?;
         if answer.status >= 300 {

@@ -1,6 +1,6 @@
 //! The error type of this crate.
 
-use holdfast_notify::failure_text::{TrustFailure, strip_agent_config_advice};
+use holdfast_notify::{TrustFailure, UntrustedServer};
 
 /// The longest text from a token or a provider that an error quotes.
 const LONGEST_QUOTE: usize = 200;
@@ -35,20 +35,20 @@ impl OidcError {
     }
 
     /// Creates the error for a request that got no usable response; `why` is the HTTP client's.
-    pub(crate) fn unreachable(issuer: &str, why: &str, ca_advice: &str) -> Self {
-        let Some(failure) = TrustFailure::from_reason(why) else {
-            return Self::unavailable(format!(
-                "the identity provider {issuer} is unavailable: {why}"
-            ));
-        };
-        let next_step = match failure {
+    pub(crate) fn unreachable(issuer: &str, why: &str) -> Self {
+        Self::unavailable(format!("the identity provider {issuer} is unavailable: {why}"))
+    }
+
+    /// Creates the error for a provider whose certificate was rejected.
+    pub(crate) fn untrusted(issuer: &str, server: &UntrustedServer, ca_advice: &str) -> Self {
+        let next_step = match server.failure {
             TrustFailure::UnknownIssuer => ca_advice,
             TrustFailure::UnusableCertFile => "correct the file that SSL_CERT_FILE names",
             TrustFailure::InvalidCertificate => {
                 "correct the provider's certificate, and use a client certificate meanwhile"
             }
         };
-        let why = strip_agent_config_advice(why);
+        let why = &server.problem;
         let problem = format!("the identity provider {issuer} is not trusted: {why}");
         Self { temporary: true, ..Self::new(problem, next_step) }
     }
@@ -70,15 +70,17 @@ mod tests {
 
     #[test]
     fn only_an_outage_advises_a_retry() {
-        for (why, advice) in [
-            ("invalid peer certificate: UnknownIssuer; add its CA to outbound.ca", "trust its CA"),
-            ("invalid peer certificate: certificate expired", "correct the provider's"),
-            ("SSL_CERT_FILE: ca.der: it is DER", "correct the file"),
-            ("it responded with status 502", "retry later"),
+        for (failure, advice) in [
+            (TrustFailure::UnknownIssuer, "trust its CA"),
+            (TrustFailure::InvalidCertificate, "correct the provider's"),
+            (TrustFailure::UnusableCertFile, "correct the file"),
         ] {
-            let error = OidcError::unreachable("https://id.test", why, "trust its CA");
+            let server = UntrustedServer { failure, problem: "rejected".to_owned() };
+            let error = OidcError::untrusted("https://id.test", &server, "trust its CA");
             assert!(error.next_step.starts_with(advice), "{error}");
-            assert!(!error.problem.contains("outbound.ca"), "{error}");
+            assert!(error.problem.ends_with("is not trusted: rejected"), "{error}");
         }
+        let error = OidcError::unreachable("https://id.test", "it responded with status 502");
+        assert!(error.next_step.starts_with("retry later"), "{error}");
     }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_notify::{Courier, Delivery, FileAnswer, FileRequest, Secret};
+use holdfast_notify::{Courier, FileAnswer, FileRequest, Secret, TransferError};
 use holdfast_types::seam::Clock;
 use hyper::header::{ACCEPT, HeaderValue};
 use hyper::{HeaderMap, Method};
@@ -158,19 +158,15 @@ impl Provider {
             most: MAX_RESPONSE,
             at: self.clock.now(),
         };
-        let why = match self.courier.transfer(request).await {
+        let why = match self.courier.transfer_with_cause(request).await {
             Ok(response) if response.status < 500 && response.status != 429 => return Ok(response),
             Ok(response) => format!("it responded with status {}", response.status),
-            Err(
-                Delivery::Later { reason, .. }
-                | Delivery::Incomplete { reason, .. }
-                | Delivery::Partly(reason)
-                | Delivery::Refused(reason)
-                | Delivery::Broken(reason),
-            ) => reason,
-            Err(Delivery::Done(_)) => "it sent no response".to_owned(),
+            Err(TransferError { untrusted: Some(server), .. }) => {
+                return Err(OidcError::untrusted(&self.issuer, &server, self.ca_advice));
+            }
+            Err(error) => error.delivery.into_reason(),
         };
-        Err(OidcError::unreachable(&self.issuer, &why, self.ca_advice))
+        Err(OidcError::unreachable(&self.issuer, &why))
     }
 }
 
