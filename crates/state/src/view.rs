@@ -32,6 +32,7 @@ use holdfast_types::time::Timestamp;
 use holdfast_types::zone::copied::Copied;
 
 use crate::access::rbac::Rights;
+use crate::analysis::advice::PROGRAM;
 use crate::audit::chain::Head;
 use crate::recovery::drill::Drills;
 use crate::recovery::hook_call::HookCalls;
@@ -228,28 +229,40 @@ impl View {
 
     /// Returns the command that lifts a brake of a service, with the word `SERVICE` for its id.
     pub fn lifts(&self, id: &ServiceId, brake: BlockReason) -> String {
+        self.unblock_command(id, brake, PROGRAM)
+    }
+
+    /// As [`Self::lifts`], with commands that start with `program`.
+    pub(crate) fn unblock_command(
+        &self,
+        id: &ServiceId,
+        brake: BlockReason,
+        program: &str,
+    ) -> String {
         if brake == BlockReason::Paused
             && let Some((window, _)) = self.pausing_window(id)
         {
-            return alloc::format!("holdfast maintenance end {window}");
+            return alloc::format!("{program} maintenance end {window}");
         }
+        // The program is filled in before any name, because a name may contain it.
+        let template = brake.next_step().replace(PROGRAM, program);
         match self.pause_of(id) {
             Some((Some(part), _)) if brake == BlockReason::Paused => {
-                alloc::format!("holdfast resume {} --reason …", part.arguments())
+                alloc::format!("{program} resume {} --reason …", part.arguments())
             }
-            _ if brake.is_declared_hold() => self.lifts_hold(id, brake),
-            _ => brake.next_step().into(),
+            _ if brake.is_declared_hold() => self.fill_pool_and_rule(id, template),
+            _ => template,
         }
     }
 
     /// Returns the command that lifts a declared hold, with the pool and the rule in it.
-    fn lifts_hold(&self, id: &ServiceId, brake: BlockReason) -> String {
-        let Some(status) = self.services.get(id) else { return brake.next_step().into() };
+    fn fill_pool_and_rule(&self, id: &ServiceId, template: String) -> String {
+        let Some(status) = self.services.get(id) else { return template };
         let wanted = status
             .blocked
             .as_ref()
             .and_then(|blocked| status.selection.destination(&blocked.wanted));
-        let step = brake.next_step().replace("POOL", wanted.map_or("POOL", |pool| pool.as_str()));
+        let step = template.replace("POOL", wanted.map_or("POOL", |pool| pool.as_str()));
         match self.situation(id).and_then(|it| it.allows(Shift::Move, &[]).err()) {
             Some(refusal) => step.replace("RULE", refusal.rule.as_str()),
             None => step,

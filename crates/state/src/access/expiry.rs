@@ -180,13 +180,13 @@ pub(crate) fn alert_summary(subject: &str, expires: &str) -> String {
 }
 
 /// Returns the command that replaces the credential of the alert with this subject.
-pub(crate) fn renewal_command(subject: &str) -> String {
+pub(crate) fn renewal_command(subject: &str, program: &str) -> String {
     let (kind, name) = subject.split_once('/').unwrap_or_default();
     match (kind, name.rsplit_once('/')) {
         ("token", Some((_, name))) => {
-            format!("holdfast token create {name} --allow VERB --for 90d")
+            format!("{program} token create {name} --allow VERB --for 90d")
         }
-        ("ca", _) => "holdfast ca rotate --dir DIR".into(),
-        _ => "holdfast ca renew FILE --dir DIR".into(),
+        ("ca", _) => format!("{program} ca rotate --dir DIR"),
+        _ => format!("{program} ca renew FILE --dir DIR"),
     }
 }

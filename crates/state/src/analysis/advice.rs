@@ -23,6 +23,8 @@ use super::summary::{DeliverySummary, IntentReader, OverrideState, OverrideSumma
 use crate::access::expiry;
 use crate::view::View;
 
+/// Start of a suggested command that has no global options.
+pub const PROGRAM: &str = "holdfast";
 /// Most unmet overrides that an alert names.
 const MAX_UNMET: usize = 3;
 
@@ -72,13 +74,14 @@ impl Advice {
 
 /// Returns the advice for an alert.
 pub fn advice(view: &View, key: &AlertKey) -> Advice {
+    let next_step = next_step(view, key, PROGRAM);
     if let Some(alert) = view.alerts.get(key)
         && let Some(report) = &alert.outside
     {
-        return from_outside(key, alert.labels.get("alertname"), report);
+        return from_outside(key, alert.labels.get("alertname"), report, next_step);
     }
     let (_, subject) = key.as_str().split_once('/').unwrap_or_default();
-    let (summary, next_step) = (summary(view, key, subject), next_step(view, key, subject));
+    let summary = summary(view, key, subject);
     let is_firing = view.alerts.get(key).is_some_and(|alert| alert.is_firing());
     let reason = is_firing.then(|| failed_endpoints(view, key)).flatten().unwrap_or_default();
     Advice { summary, reason, next_step, runbook: runbook(view, key) }
@@ -93,14 +96,14 @@ fn runbook(view: &View, key: &AlertKey) -> String {
 }
 
 /// Returns what the program says that reports an alert from outside.
-fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport) -> Advice {
+fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport, next_step: String) -> Advice {
     let description = report.annotation("description");
     let texts = [report.annotation("summary"), description, name];
     let summary = texts.into_iter().find(|text| !text.is_empty());
     let summary = summary.map_or_else(|| key.to_string(), ToString::to_string);
     let reason = if description == summary { String::new() } else { description.into() };
     let runbook = report.annotation("runbook_url").into();
-    Advice { summary, reason, next_step: format!("holdfast alert show {key}"), runbook }
+    Advice { summary, reason, next_step, runbook }
 }
 
 /// Says what a service has left that has lost its redundancy.
@@ -506,13 +509,18 @@ fn pin_blocking_failover(view: &View, key: &AlertKey) -> Option<Intent> {
     )
 }
 
-fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
+/// Returns the next step for an alert. Commands start with `program`, such as `holdfast --in eu`.
+pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
     use AlertFamily as F;
+    if view.alerts.get(key).is_some_and(|alert| alert.outside.is_some()) {
+        return format!("{program} alert show {key}");
+    }
+    let (_, subject) = key.as_str().split_once('/').unwrap_or_default();
     if key.tested().is_some() {
-        return "holdfast alert list".into();
+        return format!("{program} alert list");
     }
     if key.family() == Some(F::ServiceDown) && provider_outage(view, key).is_some() {
-        return "holdfast dns providers".into();
+        return format!("{program} dns providers");
     }
     let service = key.service();
     let status = service.as_ref().and_then(|id| view.services.get(id));
@@ -521,49 +529,54 @@ fn next_step(view: &View, key: &AlertKey, subject: &str) -> String {
     if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
     {
-        return view.lifts(id, blocked.reason).replace("SERVICE", &id.to_string());
+        return view
+            .unblock_command(id, blocked.reason, program)
+            .replace("SERVICE", &id.to_string());
     }
     match (key.family(), service) {
-        (Some(F::JourneyFails | F::RegionDown), _) => "holdfast status".into(),
+        (Some(F::JourneyFails | F::RegionDown), _) => format!("{program} status"),
         (Some(F::AutomationPaused), _) => match subject.split_once(':') {
-            Some((kind, name)) => format!("holdfast resume --{kind} {name}"),
-            None => "holdfast resume".into(),
+            Some((kind, name)) => format!("{program} resume --{kind} {name}"),
+            None => format!("{program} resume"),
         },
         (Some(F::BackupFails | F::BackupOverdue | F::RehearsalFailed), _) => {
-            "holdfast backup status".into()
+            format!("{program} backup status")
         }
         (Some(F::ApprovalPending | F::EmergencyChange | F::EmergencyReviewOverdue), _) => {
-            format!("holdfast approval show {subject}")
+            format!("{program} approval show {subject}")
         }
-        (Some(F::ConfigDrift), _) => "holdfast drift list".into(),
-        (Some(F::CredentialExpires), _) => expiry::renewal_command(subject),
-        (Some(F::BreakglassUsed), _) => "holdfast audit tail".into(),
-        (Some(F::SealingKeysFail), _) => "holdfast secret status".into(),
+        (Some(F::ConfigDrift), _) => format!("{program} drift list"),
+        (Some(F::CredentialExpires), _) => expiry::renewal_command(subject, program),
+        (Some(F::BreakglassUsed), _) => format!("{program} audit tail"),
+        (Some(F::SealingKeysFail), _) => format!("{program} secret status"),
         (Some(F::BudgetBurnsFast | F::BudgetBurnsSlowly | F::ObjectiveUnmeasured), _) => {
-            format!("holdfast slo show {}", subject.split_once(':').map_or(subject, |(_, slo)| slo))
+            format!(
+                "{program} slo show {}",
+                subject.split_once(':').map_or(subject, |(_, slo)| slo)
+            )
         }
-        (Some(F::DrillFailed | F::DrillRunning), _) => format!("holdfast drill report {subject}"),
-        (Some(F::DnsProviderLags), _) => "holdfast dns providers".into(),
-        (Some(F::DrillOverdue), _) => "holdfast drill overdue".into(),
-        (Some(F::OverrideEnds), _) => "holdfast override list".into(),
-        (Some(F::PanicThreshold), _) => "holdfast status --by-region".into(),
+        (Some(F::DrillFailed | F::DrillRunning), _) => format!("{program} drill report {subject}"),
+        (Some(F::DnsProviderLags), _) => format!("{program} dns providers"),
+        (Some(F::DrillOverdue), _) => format!("{program} drill overdue"),
+        (Some(F::OverrideEnds), _) => format!("{program} override list"),
+        (Some(F::PanicThreshold), _) => format!("{program} status --by-region"),
         (Some(F::PauseEnds), _) => match subject.split_once(':') {
-            Some((kind, name)) => format!("holdfast pause --{kind} {name} --for 1h --reason …"),
-            None => "holdfast pause --for 1h --reason …".into(),
+            Some((kind, name)) => format!("{program} pause --{kind} {name} --for 1h --reason …"),
+            None => format!("{program} pause --for 1h --reason …"),
         },
-        (Some(F::PlanNotReady), _) => format!("holdfast plan check {subject}"),
-        (Some(F::ReceiverFails), _) => format!("holdfast alert test-receiver {subject}"),
-        (Some(F::RegionEvacuated), _) => format!("holdfast region return {subject} --dry-run"),
-        (Some(F::RegionQuorumLost), _) => format!("holdfast cluster status --in {subject}"),
-        (Some(F::ResponseLate), _) => format!("holdfast incident role {subject} commander NAME"),
-        (Some(F::ResolutionLate), _) => format!("holdfast incident show {subject}"),
+        (Some(F::PlanNotReady), _) => format!("{program} plan check {subject}"),
+        (Some(F::ReceiverFails), _) => format!("{program} alert test-receiver {subject}"),
+        (Some(F::RegionEvacuated), _) => format!("{program} region return {subject} --dry-run"),
+        (Some(F::RegionQuorumLost), _) => format!("{program} cluster status --in {subject}"),
+        (Some(F::ResponseLate), _) => format!("{program} incident role {subject} commander NAME"),
+        (Some(F::ResolutionLate), _) => format!("{program} incident show {subject}"),
         (Some(F::RunFailed | F::RunNotice | F::RunWaits), _) => {
-            format!("holdfast plan status {}", subject.split(':').next().unwrap_or(subject))
+            format!("{program} plan status {}", subject.split(':').next().unwrap_or(subject))
         }
-        (Some(F::SilenceEnds), _) => format!("holdfast alert show {subject}"),
-        (Some(F::ZoneStale), _) => format!("holdfast zone get {subject}"),
-        (_, Some(id)) => format!("holdfast service explain {id}"),
-        (Some(F::ObserverSilent | F::QuorumAtRisk), _) => "holdfast cluster status".into(),
-        _ => "holdfast doctor".into(),
+        (Some(F::SilenceEnds), _) => format!("{program} alert show {subject}"),
+        (Some(F::ZoneStale), _) => format!("{program} zone get {subject}"),
+        (_, Some(id)) => format!("{program} service explain {id}"),
+        (Some(F::ObserverSilent | F::QuorumAtRisk), _) => format!("{program} cluster status"),
+        _ => format!("{program} doctor"),
     }
 }

@@ -229,8 +229,7 @@ pub(super) fn repeated(
         }
         None => {
             let mut advice = advice(view, key).with_manual_at(manual);
-            let target = super::render::CommandTarget::for_alert(key);
-            advice.next_step = super::render::with_group(advice.next_step, target, view, cluster);
+            advice.next_step = super::render::alert_command(view, key, cluster);
             (advice.annotations().collect(), None)
         }
     };

@@ -13,6 +13,7 @@ use holdfast_ops::alert::{
 };
 use holdfast_ops::resource::alert_routes;
 use holdfast_state::View;
+use holdfast_state::analysis::advice::{PROGRAM, next_step};
 use holdfast_types::Timestamp;
 use holdfast_wire::wording::{advice, reworded};
 
@@ -51,28 +52,15 @@ pub(super) fn write(
     (cluster, manual): Origin<'_>,
 ) -> Notification {
     if to.is_failover() {
-        return add_group_to_command(
-            failovers::write(attempt, view, (cluster, manual)),
-            CommandTarget::Named,
-            view,
-            cluster,
-        );
+        return failovers::write(attempt, view, (cluster, manual));
     }
     if let Some(notice) = to.follow_up() {
-        return add_group_to_command(
-            about_follow_up(notice, attempt.begun_at, cluster),
-            CommandTarget::Numbered,
-            view,
-            cluster,
-        );
+        let program = program_with_group(CommandTarget::Numbered, view, cluster);
+        return about_follow_up(notice, attempt.begun_at, cluster, &program);
     }
     if let Some(event) = to.incident_event() {
-        return add_group_to_command(
-            incident_notification(to, event, attempt, cluster),
-            CommandTarget::Numbered,
-            view,
-            cluster,
-        );
+        let program = program_with_group(CommandTarget::Numbered, view, cluster);
+        return incident_notification(to, event, attempt, cluster, &program);
     }
     if let Some(change) = to.change() {
         return about_change(change, attempt.begun_at, cluster);
@@ -82,10 +70,7 @@ pub(super) fn write(
     let mut mentioned: Vec<_> = letter.firing.union(&place.known).map(mention).collect();
     mentioned.sort_by_cached_key(|one| one.rank(place.known.contains(one.key)));
     let mut mentioned = mentioned.into_iter();
-    let first = mentioned.next().map(|first| {
-        let target = CommandTarget::for_alert(first.key);
-        add_group_to_command(first.notification(view, manual), target, view, cluster)
-    });
+    let first = mentioned.next().map(|first| first.notification(view, (cluster, manual)));
     let further = mentioned.by_ref().take(MOST_LISTED).map(|one| one.further(view)).collect();
     let key = format!("{cluster}/{}", to.group);
     Notification {
@@ -107,7 +92,7 @@ pub(super) fn write(
 
 /// How a suggested command identifies its object.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CommandTarget {
+enum CommandTarget {
     /// By a name, or not at all.
     Named,
     /// By a number, which a run or an incident of another group may have too.
@@ -115,7 +100,7 @@ pub(super) enum CommandTarget {
 }
 
 impl CommandTarget {
-    pub(super) fn for_alert(key: &AlertKey) -> Self {
+    fn for_alert(key: &AlertKey) -> Self {
         use AlertFamily as F;
         let command_has_subject = matches!(
             key.family(),
@@ -138,32 +123,21 @@ impl CommandTarget {
     }
 }
 
-/// Directs the command of a notification to the group that sends it.
-fn add_group_to_command(
-    notification: Notification,
-    target: CommandTarget,
-    view: &View,
-    sender: &str,
-) -> Notification {
-    let command = notification.command.map(|command| with_group(command, target, view, sender));
-    Notification { command, ..notification }
+/// Returns the command for an alert, directed to the group that sends it.
+pub(super) fn alert_command(view: &View, key: &AlertKey, sender: &str) -> String {
+    next_step(view, key, &program_with_group(CommandTarget::for_alert(key), view, sender))
 }
 
-/// Adds `--in` to a command that needs it. A region group's `sender` is `CLUSTER/REGION`.
-pub(super) fn with_group(
-    command: String,
-    target: CommandTarget,
-    view: &View,
-    sender: &str,
-) -> String {
+/// Returns the start of a command, with `--in` if needed. A region group's `sender` is `CLUSTER/REGION`.
+fn program_with_group(target: CommandTarget, view: &View, sender: &str) -> String {
     let group = match sender.rsplit_once('/') {
         Some((_, region)) if view.answers.group.is_regional() => region,
         _ if target == CommandTarget::Numbered && !view.region_groups.is_empty() => {
             holdfast_state::regions::registry::GLOBAL_NAME
         }
-        _ => return command,
+        _ => return PROGRAM.to_owned(),
     };
-    command.replace("holdfast ", &format!("holdfast --in {group} "))
+    format!("{PROGRAM} --in {group}")
 }
 
 /// Writes the notification about a change, for which nobody is called.
@@ -195,6 +169,7 @@ fn incident_notification(
     event: &str,
     attempt: &Attempt,
     cluster: &str,
+    program: &str,
 ) -> Notification {
     let labels = &to.group.labels;
     let incident = labels.get("incident");
@@ -208,7 +183,7 @@ fn incident_notification(
         event: Some(format!("incident.{event}")),
         summary: labels.get("title").to_owned(),
         cluster: cluster.to_owned(),
-        command: Some(format!("holdfast incident show {incident}")),
+        command: Some(format!("{program} incident show {incident}")),
         details: details.map(|name| (name.to_owned(), labels.get(name).to_owned())).into(),
         ..Notification::default()
     }
@@ -217,7 +192,12 @@ fn incident_notification(
 /// Writes the notification about a follow-up, for programs that keep lists of tasks.
 ///
 /// All notifications about a follow-up have the same key.
-fn about_follow_up(notice: FollowUpNotice, at: Timestamp, cluster: &str) -> Notification {
+fn about_follow_up(
+    notice: FollowUpNotice,
+    at: Timestamp,
+    cluster: &str,
+    program: &str,
+) -> Notification {
     let FollowUpNotice { incident, follow_up, .. } = notice;
     let key = format!("{cluster}/FollowUp/{follow_up}");
     let is_open = notice.event != FollowUpEvent::Done;
@@ -237,7 +217,8 @@ fn about_follow_up(notice: FollowUpNotice, at: Timestamp, cluster: &str) -> Noti
         summary: notice.text,
         cluster: cluster.to_owned(),
         began: Some(notice.at),
-        command: is_open.then(|| format!("holdfast incident followup done {incident} {follow_up}")),
+        command: is_open
+            .then(|| format!("{program} incident followup done {incident} {follow_up}")),
         details: details.map(|(name, value)| (name.to_owned(), value)).collect(),
         ..Notification::default()
     }
@@ -304,7 +285,7 @@ impl<'a> Mentioned<'a> {
     }
 
     /// Returns a notification with everything that is known of this alert.
-    fn notification(&self, view: &View, manual: Option<&str>) -> Notification {
+    fn notification(&self, view: &View, (cluster, manual): Origin<'_>) -> Notification {
         let key = self.key.to_string();
         let advice = advice(view, self.key).with_manual_at(manual);
         let has_ended = self.status == NotificationStatus::Resolved;
@@ -330,7 +311,7 @@ impl<'a> Mentioned<'a> {
             reason: told_instead.map_or(reason, ToOwned::to_owned),
             still_fires: told_instead.is_some(),
             alert: Some(key),
-            command: Some(advice.next_step),
+            command: Some(alert_command(view, self.key, cluster)),
             service: self.key.service().map(|id| id.to_string()).or_else(|| label("service")),
             region: label("region"),
             runbook: has_link.then_some(advice.runbook),
@@ -414,7 +395,7 @@ mod tests {
         let view = View::default();
         let written = |manual| {
             let to = destination("chat", "eu");
-            Mentioned::new(&to, &key, &view, true).notification(&view, manual)
+            Mentioned::new(&to, &key, &view, true).notification(&view, ("prod", manual))
         };
         let expected = "https://wiki.example/holdfast/runbooks/service-down.md";
         for url in ["https://wiki.example/holdfast", "https://wiki.example/holdfast/"] {
@@ -615,5 +596,14 @@ mod tests {
         let alerts = [(key("a"), alert(Severity::Error, 10, "eu")), (key("b"), Arc::new(returned))];
         let sent = written(&["a", "b"], &["a"], alerts.into());
         assert_eq!((sent.service.as_deref(), sent.began), (Some("b"), Some(Timestamp(50_000))));
+    }
+
+    #[test]
+    fn a_service_named_like_the_program_keeps_its_name_in_a_command() {
+        let mut view = View::default();
+        Arc::make_mut(&mut view.answers).group = holdfast_types::GroupId(2);
+        let key = AlertKey::new(AlertFamily::PauseEnds.label(), "service:holdfast");
+        let expected = "holdfast --in eu pause --service holdfast --for 1h --reason …";
+        assert_eq!(alert_command(&view, &key, "prod/eu"), expected);
     }
 }

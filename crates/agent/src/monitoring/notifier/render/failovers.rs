@@ -38,7 +38,7 @@ pub(super) fn write(attempt: &Attempt, view: &View, (cluster, manual): Origin<'_
         cluster: cluster.to_owned(),
         began: Some(*at),
         runbook: advice.has_link().then_some(advice.runbook),
-        command: Some(advice.next_step),
+        command: Some(super::alert_command(view, &alert, cluster)),
         details: details.into_iter().chain(family).chain(planned).chain(lines).collect(),
         ..Notification::default()
     }
