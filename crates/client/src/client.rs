@@ -45,8 +45,9 @@ pub use self::member::Member;
 use self::target_group::GroupTarget;
 use crate::connection::{Connection, Security};
 use crate::exit::Exit;
-use crate::failure::{ENDED_CERTIFICATE, Failure, Tried, problem_of};
+use crate::failure::{Failure, Tried, problem_of};
 use crate::roster::SharedRoster;
+use crate::transport_text::Symptom;
 
 /// The least time that one member gets, however many are left.
 const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(500);
@@ -523,27 +524,23 @@ impl Client {
 
     fn next_when_unanswered(&self, passed: &FailedAttempts) -> String {
         let tried = &passed.tried;
-        // The fragments below are those of hyper and rustls, which tonic reports as text.
-        let says =
-            |one: &Tried, words: &[&str]| words.iter().any(|word| one.problem.contains(word));
-        // The transport may notice a silence first, and then names the step that it waited in.
-        let is_silent = |one: &Tried| says(one, &["keep-alive timed out", "handshake timeout"]);
-        let any = |words: &[&str]| tried.iter().any(|one| !is_silent(one) && says(one, words));
+        let is_silent = |one: &Tried| Symptom::Timeout.appears_in(&one.problem);
+        // A timeout names the step that it interrupted, which is not its cause.
+        let any = |symptom: Symptom| {
+            tried.iter().any(|one| !is_silent(one) && symptom.appears_in(&one.problem))
+        };
         let next = match &self.connection.security {
-            Security::Mutual(_) if any(&[ENDED_CERTIFICATE]) => {
+            Security::Mutual(_) if any(Symptom::ExpiredCertificate) => {
                 "the agents' certificates have expired: issue new ones with holdfast ca renew \
                  --all, and copy them over the old ones"
             }
-            Security::Mutual(_) if any(&["certificate", "handshake", "Certificate"]) => {
+            Security::Mutual(_) if any(Symptom::FailedHandshake) => {
                 "check that --ca, --cert and --key belong to this cluster's CA"
             }
-            Security::Bearer(_) if any(&["certificate", "handshake", "Certificate"]) => {
+            Security::Bearer(_) if any(Symptom::FailedHandshake) => {
                 "check that --ca is this cluster's CA; older agents accept only client certificates"
             }
-            Security::Plaintext
-                if passed.expects_tls
-                    || any(&["broken pipe", "http2 error", "connection reset"]) =>
-            {
+            Security::Plaintext if passed.expects_tls || any(Symptom::BrokenConnection) => {
                 "the member may expect TLS: use --ca, --cert and --key instead of --plaintext"
             }
             _ if passed.timed_out || tried.iter().any(is_silent) => {

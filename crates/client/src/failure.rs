@@ -16,9 +16,9 @@ use tonic::Status;
 use tonic_types::StatusExt as _;
 
 use crate::exit::Exit;
+use crate::refusal_text;
+use crate::transport_text::Symptom;
 
-/// How rustls says that the certificate of the other side has ended.
-pub const ENDED_CERTIFICATE: &str = "certificate expired";
 /// Reason of the error for a change that waits for its approval.
 const APPROVAL_REQUIRED: &str = "APPROVAL_REQUIRED";
 /// The reason of a refusal for want of a right.
@@ -130,18 +130,8 @@ impl Failure {
         if let Some(request) = details.request_info() {
             parts.request_id = Some(request.request_id.clone());
         }
-        // The released API repeats the `next_step` field at the end of the message.
-        let repeated = parts.next.as_ref().map(|next| format!("; {next}")).unwrap_or_default();
-        let why = message.strip_suffix(repeated.as_str()).unwrap_or(&message);
-        let why = reworded(why);
-        let lead = format!("cannot {what}");
-        parts.message = if why.starts_with(&lead) { why.clone() } else { format!("{lead}: {why}") };
-        if let Some(violation) = details.bad_request().and_then(|bad| bad.field_violations.first())
-            && !why.contains(&violation.field)
-        {
-            parts.message =
-                format!("cannot {what}: {why} ({}: {})", violation.field, violation.description);
-        }
+        let violation = details.bad_request().and_then(|bad| bad.field_violations.first());
+        parts.message = refusal_text::compose(what, &message, parts.next.as_deref(), violation);
         if parts.next.is_none() {
             parts.next = details
                 .help()
@@ -162,7 +152,7 @@ impl Failure {
         if let Some(field) = self.0.field.clone()
             && let Some(name) = rename(&field)
         {
-            self.0.message = self.0.message.replacen(field.as_str(), &name, 1);
+            self.0.message = refusal_text::rename_field(&self.0.message, &field, &name);
             self.0.field = Some(name);
         }
         self
@@ -281,7 +271,12 @@ impl Failure {
 
     /// Whether a member runs, and its certificate has ended.
     pub fn is_ended_certificate(&self) -> bool {
-        self.problems().any(|problem| problem.contains(ENDED_CERTIFICATE))
+        self.problems().any(|problem| Symptom::ExpiredCertificate.appears_in(problem))
+    }
+
+    /// Returns `true` if this client rejected a member's certificate.
+    pub fn is_rejected_certificate(&self) -> bool {
+        self.problems().any(|problem| Symptom::RejectedCertificate.appears_in(problem))
     }
 
     /// Whether what was asked for does not exist.

@@ -24,6 +24,7 @@ pub mod polling;
 #[doc(hidden)]
 pub mod reads;
 pub mod refresher;
+mod refusal_text;
 mod roster;
 #[doc(hidden)]
 pub mod stale_reads;
@@ -32,6 +33,7 @@ pub mod stubs;
 #[cfg(test)]
 mod supported_api;
 pub mod token;
+mod transport_text;
 
 use std::io::{self, Write as _};
 

@@ -7,6 +7,7 @@ use holdfast_client::Client;
 use holdfast_client::failure::Failure;
 use holdfast_present::traffic::Refusal;
 use holdfast_types::RequestId;
+use holdfast_wire::pb::error_message::without_next_step;
 use holdfast_wire::pb::metadata::{ABOUT_METADATA, GROUP_METADATA, GROUPS_METADATA};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::wording::reworded;
@@ -186,9 +187,7 @@ impl Problem {
             return Self::new(code, message, "holdfast doctor");
         };
         let next = info.metadata.get("next_step").map_or("", String::as_str);
-        // Agents repeat the next step in the message, for clients that show nothing else.
-        let message = status.message();
-        let message = message.strip_suffix(&format!("; {next}")).unwrap_or(message);
+        let message = without_next_step(status.message(), next);
         Self {
             reason: info.reason.clone(),
             approval: info.metadata.get("approval").and_then(|id| id.parse().ok()),

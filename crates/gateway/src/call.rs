@@ -8,6 +8,7 @@ use axum::http::{HeaderValue, Method as Verb, Request, StatusCode};
 use axum::response::{IntoResponse as _, Response};
 use bytes::{Buf as _, BufMut as _, Bytes};
 use futures_util::{StreamExt as _, stream};
+use holdfast_proto::error_message::without_next_step;
 use prost::Message as _;
 use prost_reflect::DynamicMessage;
 use tokio_util::sync::CancellationToken;
@@ -142,8 +143,7 @@ fn check_accepted(response: &DynamicMessage) -> Result<(), ApiError> {
     let problem = text("problem").unwrap_or_default();
     let next_step = text("next_step").filter(|step| !step.is_empty());
     let next_step = next_step.as_deref().unwrap_or("correct the request");
-    // The released gRPC API repeats the `next_step` field at the end of the message.
-    let message = problem.strip_suffix(&format!("; {next_step}")).unwrap_or(&problem);
+    let message = without_next_step(&problem, next_step);
     Err(ApiError::new(StatusCode::CONFLICT, "NOT_ACCEPTED", message, next_step))
 }
 

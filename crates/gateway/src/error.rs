@@ -6,6 +6,7 @@ use std::time::Duration;
 use axum::http::header::{CONTENT_TYPE, RETRY_AFTER, WWW_AUTHENTICATE};
 use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
+use holdfast_proto::error_message::without_next_step;
 use serde_json::json;
 use tonic::{Code, Status};
 use tonic_types::StatusExt as _;
@@ -81,9 +82,7 @@ impl From<Status> for ApiError {
         let (default_reason, default_step) = defaults(status.code());
         let reason = info.map_or(default_reason, |info| &info.reason).to_owned();
         let next_step = details.remove("next_step").unwrap_or_else(|| default_step.to_owned());
-        let message = status.message();
-        // The released gRPC API repeats the `next_step` field at the end of the message.
-        let message = message.strip_suffix(&format!("; {next_step}")).unwrap_or(message).to_owned();
+        let message = without_next_step(status.message(), &next_step).to_owned();
         if let Some(violation) = found.bad_request().and_then(|it| it.field_violations.first()) {
             details.insert("field".to_owned(), violation.field.clone());
         }

@@ -14,6 +14,7 @@
 mod payload;
 #[macro_use]
 mod client;
+pub mod error_message;
 mod generated;
 pub mod metadata;
 mod server;

@@ -7,9 +7,6 @@ use holdfast_wire::tls::presented_chain;
 
 use super::{MAX_ACK_AGE_MS, MEMBER_TIMEOUT, Member, Survey};
 
-/// How rustls reports a certificate that it rejects.
-const REJECTED_CERTIFICATE_TEXT: &str = "invalid peer certificate";
-
 /// What to do about a member's host that has another CA.
 pub const OTHER_CA_ADVICE: &str = "if `holdfast init` was run there again, stop that agent, \
     which answers DNS without this cluster's data, and let it rejoin: docs/guides/maintain-a-cluster.md";
@@ -46,8 +43,7 @@ pub async fn describe_ca_mismatches(client: &Client, survey: &Survey) -> Vec<Str
 
 async fn describe_ca_mismatch(client: &Client, cluster: &str, member: &Member) -> Option<String> {
     let pb::Member { name, api_address, last_heard_ms, .. } = &member.listed;
-    let is_rejected =
-        member.answer.as_ref().err()?.problems().any(|it| it.contains(REJECTED_CERTIFICATE_TEXT));
+    let is_rejected = member.answer.as_ref().err()?.is_rejected_certificate();
     // If the cluster accepts it, this client's ca.pem is outdated.
     let is_heard = last_heard_ms.is_some_and(|ago| ago <= MAX_ACK_AGE_MS);
     if !is_rejected || is_heard {
