@@ -111,14 +111,19 @@ pub struct Override {
 impl Override {
     /// Returns `true` if the override belongs to a manual failover.
     pub fn is_failover(&self) -> bool {
-        // Below logic version 18, only the reason marked a failover.
-        matches!(self.order, Order::Drain(_))
-            && (self.failover || self.reason.starts_with(FAILOVER_REASON))
+        matches!(self.order, Order::Drain(_)) && (self.failover || is_failover_reason(&self.reason))
     }
 }
 
 /// Start of the reason of a manual failover.
 pub const FAILOVER_REASON: &str = "manual failover to pool ";
+
+/// Returns `true` for the reason of a manual failover.
+///
+/// Overrides stored below logic version 18, and approval requests, have no other mark of one.
+pub fn is_failover_reason(reason: &str) -> bool {
+    reason.starts_with(FAILOVER_REASON)
+}
 
 /// Where an operator wants the traffic of one service.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -24,6 +24,7 @@ pub use change::{
 };
 pub use description::{Description, NEEDS_UPGRADE};
 pub use execute::{Incomplete, Options, Transport, execute, further_steps, has_switched};
+pub use holdfast_failover::overrides::is_failover_reason;
 pub use outcome::{predict, verify};
 pub use records::{DnsChange, derived};
 pub use scope::Scope;

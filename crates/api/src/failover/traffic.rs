@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use holdfast_failover::overrides::{FAILOVER_REASON, TrafficGoal};
+use holdfast_failover::overrides::{FAILOVER_REASON, TrafficGoal, is_failover_reason};
 use holdfast_failover::placement::SteerRequest;
 use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
 use holdfast_state::{Command, Rejection, Reply, View};
@@ -44,8 +44,7 @@ impl ValidatedMove {
             Refusal::field("goal", "it is missing: set failover, failback, drain or undrain")
         })?;
         let goal = TrafficGoal::from_proto(goal).map_err(inside("goal"))?;
-        if matches!(goal, TrafficGoal::Drain(_)) && body.reason.trim().starts_with(FAILOVER_REASON)
-        {
+        if matches!(goal, TrafficGoal::Drain(_)) && is_failover_reason(body.reason.trim()) {
             let problem =
                 format!("a reason that starts with {FAILOVER_REASON:?} is reserved for failovers");
             return Err(Refusal::field("reason", problem));

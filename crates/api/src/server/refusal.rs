@@ -24,6 +24,8 @@ pub const DOMAIN: &str = "holdfast";
 pub(crate) const MISSING_KIND: &str = "kind";
 /// Metadata key for the name of that object.
 pub(crate) const MISSING_NAME: &str = "name";
+/// The value of [`MISSING_KIND`] for a DNS name that is in no zone.
+pub(crate) const ENCLOSING_ZONE: &str = "zone of the name";
 
 /// How long a client should wait while there is no leader: about one election.
 const ELECTION: Duration = Duration::from_millis(500);
@@ -330,7 +332,7 @@ fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
     }
     let step = match kind {
         "zone" => "check the name with `holdfast zone list`",
-        "zone of the name" => {
+        ENCLOSING_ZONE => {
             "check the name: it is not in any zone of this cluster; `holdfast zone list` \
              shows them"
         }

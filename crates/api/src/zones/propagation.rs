@@ -16,7 +16,7 @@ use holdfast_wire::lookup::{Lookup, sighting_to_proto};
 use holdfast_wire::pb::v1 as pb;
 
 use crate::server::context::Context;
-use crate::server::refusal::Refusal;
+use crate::server::refusal::{ENCLOSING_ZONE, Refusal};
 use crate::server::services::named;
 
 /// Looks, and judges. Errors: the name is none of ours, or the request is not possible.
@@ -37,7 +37,7 @@ pub(crate) async fn check(
     let apex = zone_of(&view.answers, &name).map(|zone| zone.zone.name.clone());
     let zone = &apex
         .and_then(|apex| view.zone_for_delegation(&apex))
-        .ok_or_else(|| Refusal::not_found("zone of the name", &request.name))?;
+        .ok_or_else(|| Refusal::not_found(ENCLOSING_ZONE, &request.name))?;
     let unknown = || Refusal::not_found("name", &request.name);
     Expected::of(&view, &name, asked).ok_or_else(unknown)?;
     let targets = resolvers(&request.resolvers)?;

@@ -43,7 +43,7 @@ const MARK: &str = "mark";
 const BEGUN: &str = "begun";
 /// The name's ending of snapshots that sled has not finished.
 const UNFINISHED: &str = ".generating";
-/// The text of sled's error for a directory that is in use.
+/// The text of sled's error for a directory that is in use, which has no error kind of its own.
 const LOCKED: &str = "could not acquire lock";
 /// The number of attempts to get the lock. With the pauses they take two seconds.
 pub(super) const LOCK_TRIES: u32 = 40;

@@ -200,10 +200,14 @@ pub(super) fn check_versions(survey: &Survey) -> Vec<Finding> {
     findings
 }
 
+// Released agents report the operating system's errors only as text.
+const EMFILE_TEXT: &str = "Too many open files";
+const ENOSPC_TEXT: &str = "No space left";
+
 /// Returns the advice for a component that is not ready.
 pub(super) fn next_step(part: &str, detail: &str, member: &str) -> String {
     match part {
-        _ if detail.contains("Too many open files") => format!(
+        _ if detail.contains(EMFILE_TEXT) => format!(
             "raise the limit of open files on {member}: prlimit --pid PID --nofile=524288, and \
              LimitNOFILE in its unit"
         ),
@@ -267,7 +271,7 @@ pub(super) fn check_disks(survey: &Survey) -> Vec<Finding> {
         let name = &member.listed.name;
         let text = match problem {
             // The audit store may have a disk of its own.
-            "" if answer.audit_problem.contains("No space left") => {
+            "" if answer.audit_problem.contains(ENOSPC_TEXT) => {
                 format!("the disk of the audit store of {name} is full")
             }
             "" => return None,

@@ -109,7 +109,7 @@ pub fn further_steps(request: &pb::ApprovalRequest) -> Option<&'static str> {
                 traffic reaches the named pool only after the requester repeats the failover, and \
                 each step may need its own approval.";
     let is_pending = request.status() == pb::ApprovalStatus::Pending;
-    (is_pending && request.reason.starts_with(super::FAILOVER_REASON)).then_some(note)
+    (is_pending && super::is_failover_reason(&request.reason)).then_some(note)
 }
 
 /// Returns `true` once the pool's endpoint accepts writes. Errors: the switchover was rejected or replaced.

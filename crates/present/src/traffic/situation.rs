@@ -6,7 +6,7 @@ use holdfast_wire::pb::v1 as pb;
 use pb::order::Order;
 use pb::paused_part::Part;
 
-use super::{FAILOVER_REASON, Scope};
+use super::{Scope, is_failover_reason};
 
 /// What a drain is for. Each command sets and clears only its own kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,8 +18,7 @@ pub enum Purpose {
 
 impl Purpose {
     pub fn of(drain: &pb::Override) -> Self {
-        // Below cluster version 18, only the reason marks a failover.
-        let is_failover = drain.failover || drain.reason.starts_with(FAILOVER_REASON);
+        let is_failover = drain.failover || is_failover_reason(&drain.reason);
         if is_failover { Self::Failover } else { Self::Maintenance }
     }
 }

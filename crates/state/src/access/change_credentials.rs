@@ -25,6 +25,7 @@ use crate::access::credentials::{
     canonical_serial,
 };
 use crate::access::expiry;
+use crate::access::holder::holder_role;
 use crate::cluster::membership::MembershipChange;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
@@ -337,8 +338,7 @@ fn check_revocation(one: &Revocation, now: Timestamp) -> Result<(), Rejection> {
         return Err(invalid("key", "write 64 lower-case hexadecimal digits"));
     }
     if one.issued_before.is_some() {
-        let role = one.holder.split_once(' ').map(|(role, _)| role);
-        if !one.serial.is_empty() || !matches!(role, Some("agent" | "user" | "workload")) {
+        if !one.serial.is_empty() || holder_role(&one.holder).is_none() {
             return Err(invalid("holder", "name a holder such as `user ada`, and no serial"));
         }
     } else if canonical_serial(&one.serial).as_ref() != Some(&one.serial) {

@@ -13,6 +13,7 @@ use holdfast_types::logic_version::CREDENTIAL_INVENTORY;
 use holdfast_types::time::Timestamp;
 
 use super::api_tokens::ApiToken;
+use super::holder::{HolderRole, holder_role};
 use super::inventory::KnownCertificate;
 use crate::Snapshot;
 use crate::log::command::ActorKind;
@@ -64,10 +65,10 @@ struct AlertSchedule<'a> {
 
 impl<'a> AlertSchedule<'a> {
     fn from_certificate(one: &'a KnownCertificate, in_use_until: Timestamp) -> Option<Self> {
-        let highest = match one.holder.split_once(' ')?.0 {
-            "workload" => Severity::Critical,
-            "user" => Severity::Warning,
-            _ => return None,
+        let highest = match holder_role(&one.holder)? {
+            HolderRole::Workload => Severity::Critical,
+            HolderRole::User => Severity::Warning,
+            HolderRole::Agent => return None,
         };
         let lifetime = one.expires_at.since(one.issued_at);
         // Certificates that last hours belong to a session, or to an issuer that replaces them.

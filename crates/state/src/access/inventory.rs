@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::credentials::{Credentials, Revocation};
 use super::expiry::FIRST_NOTICE;
+use super::holder::{HolderRole, holder_role};
 use super::revocation_list::CertificateId;
 
 /// Time in which a client closes the connections of a certificate that it has replaced.
@@ -145,7 +146,7 @@ impl Credentials {
     /// An agent's is left as it is, because the sender has checked the quorum for that serial only.
     pub fn extend_to_renewed_certificates(&self, revocation: &mut Revocation, now: Timestamp) {
         let Some(known) = self.certificates.get(&revocation.serial) else { return };
-        if revocation.key.is_empty() && !known.holder.starts_with("agent ") {
+        if revocation.key.is_empty() && holder_role(&known.holder) != Some(HolderRole::Agent) {
             let lifetime = known.expires_at.since(known.issued_at).max(DEFAULT_LIFETIME);
             revocation.key.clone_from(&known.key);
             revocation.holder.clone_from(&known.holder);

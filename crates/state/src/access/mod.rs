@@ -11,6 +11,7 @@ mod change_sealing;
 pub mod credentials;
 pub mod elevation;
 pub mod expiry;
+pub mod holder;
 pub mod inventory;
 mod lasting_access;
 mod lockdown;

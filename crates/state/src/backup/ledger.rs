@@ -106,6 +106,8 @@ pub struct BackupEntry {
 
 impl BackupEntry {
     /// Returns `true` if the store is a directory, and neither a bucket nor a command.
+    ///
+    /// Stored entries have only the description of their store.
     fn is_in_directory(&self) -> bool {
         !self.store.contains("://") && !self.store.starts_with("command ")
     }

@@ -98,6 +98,8 @@ impl Snapshot {
 
 impl View {
     /// Returns the start of the pause that a restore has set, while that pause is in force.
+    ///
+    /// Released agents mark such a pause only by its stored reason.
     pub fn restore_pause_start(&self) -> Option<Timestamp> {
         self.pause.as_ref().filter(|pause| pause.reason == RESTORED).map(|pause| pause.set_at)
     }

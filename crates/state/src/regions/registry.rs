@@ -347,7 +347,7 @@ pub struct ServiceStanding {
 }
 
 impl ServiceStanding {
-    /// Reads its words; `None` if they are others.
+    /// Parses the note of a stored ownership event, which has no fields for these values.
     pub fn read(words: &str) -> Option<Self> {
         let (selection, down) = words.split_once("; down")?;
         let refusing = selection.strip_prefix("refuses");

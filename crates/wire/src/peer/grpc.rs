@@ -315,6 +315,7 @@ pub(crate) fn chain(error: &dyn std::error::Error) -> String {
         }
         source = cause.source();
     }
+    // tonic and hyper may pass on the errors of rustls only as text.
     if text.contains("invalid peer certificate: Revoked") {
         return "its certificate is revoked; give it a new one with `holdfast ca renew`".to_owned();
     }

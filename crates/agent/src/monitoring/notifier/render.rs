@@ -140,14 +140,19 @@ fn program_with_group(target: CommandTarget, view: &View, sender: &str) -> Strin
     format!("{PROGRAM} --in {group}")
 }
 
+/// Rewords the summary of a change. The outbox stores it as one sentence, after the service's name.
+fn reword_stored_summary(change: &ChangeNotice) -> String {
+    match change.summary.strip_prefix(&format!("{} ", change.service)) {
+        Some(how) => format!("{} {}", change.service, reworded(how)),
+        None => reworded(&change.summary),
+    }
+}
+
 /// Writes the notification about a change, for which nobody is called.
 fn about_change(change: ChangeNotice, at: Timestamp, cluster: &str) -> Notification {
     let given = |text: String| Some(text).filter(|text| !text.is_empty());
     let key = format!("{cluster}/Change/{}", change.number);
-    let summary = match change.summary.strip_prefix(&format!("{} ", change.service)) {
-        Some(how) => format!("{} {}", change.service, reworded(how)),
-        None => reworded(&change.summary),
-    };
+    let summary = reword_stored_summary(&change);
     Notification {
         id: key.clone(),
         key,

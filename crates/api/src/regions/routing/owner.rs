@@ -29,7 +29,7 @@ use tonic_types::StatusExt as _;
 
 use super::{ABOUT_METADATA, DECLARES_METADATA, Due, GROUP_METADATA, Router, refused};
 use crate::consensus::freshen;
-use crate::server::refusal::{MISSING_KIND, MISSING_NAME, Refusal};
+use crate::server::refusal::{ENCLOSING_ZONE, MISSING_KIND, MISSING_NAME, Refusal};
 
 /// Longest time for which other groups are asked whether they have an object.
 const SEARCH: Duration = Duration::from_secs(2);
@@ -243,7 +243,7 @@ impl Router {
         let mut facts = status.get_details_error_info()?.metadata;
         let kind = facts.remove(MISSING_KIND)?;
         let name = facts.remove(MISSING_NAME)?;
-        let prefix = if kind == "zone of the name" { "name" } else { kind.as_str() };
+        let prefix = if kind == ENCLOSING_ZONE { "name" } else { kind.as_str() };
         let holders = self.known().holders(&Object::read(&format!("{prefix}/{name}"))?);
         let owner = self.registered(*holders.iter().find(|id| id.is_regional())?)?.region;
         let refusal = Refusal::new(

@@ -15,7 +15,7 @@ mod target;
 
 use std::time::Duration;
 
-use holdfast_present::traffic::{Description, Scope, Situation};
+use holdfast_present::traffic::{Description, Scope, Situation, is_failover_reason};
 use holdfast_types::spec::Service;
 use holdfast_types::{DnsName, PoolName, ServiceId};
 
@@ -164,7 +164,7 @@ impl Args {
 pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let common = args.common();
     let reason = common.reason.as_deref().unwrap_or_default();
-    if matches!(args, Args::Drain(_)) && reason.starts_with(FAILOVER_REASON) {
+    if matches!(args, Args::Drain(_)) && is_failover_reason(reason) {
         let message =
             format!("a reason that starts with {FAILOVER_REASON:?} is reserved for failovers");
         return Err(Failure::usage(message).next("use holdfast failover, or reword --reason"));

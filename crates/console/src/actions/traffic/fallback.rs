@@ -32,7 +32,7 @@ pub(super) fn decide(
             traffic::failover(now, Some(&to), lasting)?
         }
         Kind::Failback => traffic::failback(now)?,
-        Kind::Drain if form.get("reason").starts_with(traffic::FAILOVER_REASON) => {
+        Kind::Drain if traffic::is_failover_reason(form.get("reason")) => {
             return Err(Problem::invalid("this reason is reserved for failovers; reword it"));
         }
         Kind::Drain => traffic::drain(now, scope(now, form)?, lasting)?,

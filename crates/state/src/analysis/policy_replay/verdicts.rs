@@ -79,6 +79,7 @@ impl Verdicts {
     fn follow_observers(&mut self, event: &Event) {
         match event {
             Event::AgentAdmitted { agent, description } => {
+                // The stored event has the region only as the last word of its description.
                 let region = description.rsplit(' ').next().and_then(|word| word.parse().ok());
                 self.regions.extend(region.map(|region| (*agent, region)));
                 return;

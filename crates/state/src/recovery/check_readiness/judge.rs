@@ -133,6 +133,7 @@ impl State {
 
     /// Updates the finding that an open run keeps the plan of a failed region from starting.
     pub(super) fn judge_start(&self, check: &mut PlanCheck, name: &ResourceName) {
+        // Findings are stored and hashed, and only its text tells this one from the others.
         const WAITS: &str = "its region is down, but it waits for run";
         check.findings.retain(|finding| !finding.problem.starts_with(WAITS));
         if let Some(run) = self.run_in_the_way(name) {

@@ -127,7 +127,7 @@ pub struct Problem<'a> {
 }
 
 impl<'a> Problem<'a> {
-    /// Splits a text into the parts.
+    /// Splits the text of a problem. Released agents store and send both parts as one string.
     pub fn of(text: Option<&'a str>) -> Self {
         let Some((text, at)) = text.and_then(|text| Some((text, text.find(BEGIN)?))) else {
             return Self { failure: text, left_out: None };

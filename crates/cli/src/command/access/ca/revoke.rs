@@ -8,6 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_state::access::credentials::canonical_serial;
+use holdfast_state::access::holder::{HolderRole, holder_name, holder_role};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::{CREDENTIAL_INVENTORY, MANAGED_CREDENTIALS};
 use holdfast_types::time::millis;
@@ -81,7 +82,8 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
     }));
     warnings.extend(incomplete_revocation_warnings(&usage, &chosen));
     let named: Vec<String> = chosen.values().map(named).collect();
-    let has_workload = chosen.values().any(|one| one.holder.starts_with("workload "));
+    let has_workload =
+        chosen.values().any(|one| holder_role(&one.holder) == Some(HolderRole::Workload));
     let effect =
         if has_workload { "; any `holdfast guard` that uses it will stop its writer" } else { "" };
     let shown = if session.options.yes { 0 } else { warnings.len() };
@@ -193,10 +195,8 @@ fn resolve_certificate_holders(
         Some((role @ ("agent" | "user" | "workload"), name)) => Some(format!("{role} {name}")),
         _ => None,
     };
-    let is_meant = |holder: &&String| {
-        exact.as_ref() == Some(*holder)
-            || holder.split_once(' ').is_some_and(|(_, own)| own == name)
-    };
+    let is_meant =
+        |holder: &&String| exact.as_ref() == Some(*holder) || holder_name(holder) == Some(name);
     let mut holders: Vec<String> =
         known.iter().map(|one| &one.holder).filter(is_meant).cloned().collect();
     let mut next = "specify the CA directory with --dir".to_owned();

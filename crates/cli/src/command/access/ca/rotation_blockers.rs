@@ -1,5 +1,6 @@
 //! Conditions that block the next step of a CA rotation, including unresponsive members.
 
+use holdfast_state::access::holder::{HolderRole, holder_role};
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 
 use super::rotate::Step;
@@ -88,7 +89,8 @@ pub(super) fn clients_lacking_new_ca(
         let holder = &one.holder;
         if client.connected && !client.trusts.is_empty() {
             found.push(format!("{holder} does not trust the new CA"));
-        } else if strict && (client.connected || holder.starts_with("workload ")) {
+        } else if strict && (client.connected || holder_role(holder) == Some(HolderRole::Workload))
+        {
             found.push(format!(
                 "{holder} has not confirmed that it trusts the new CA (if you gave it ca.pem, add \
                  --lock-out-clients)"

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use holdfast_state::access::credentials::Revocation;
+use holdfast_state::access::holder::{HolderRole, holder_role};
 use holdfast_state::access::revocation_list::{CertificateId, RevocationList};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::MANAGED_CREDENTIALS;
@@ -149,7 +150,7 @@ fn certificate_info(known: &pb::KnownCertificate) -> pb::CertificateInfo {
 
 /// The inventory's entry for a client, which outlasts the restart of the agent that saw it.
 fn client_from_inventory_entry(known: &pb::KnownCertificate) -> Option<pb::SeenClient> {
-    (!known.holder.starts_with("agent ")).then(|| pb::SeenClient {
+    (holder_role(&known.holder) != Some(HolderRole::Agent)).then(|| pb::SeenClient {
         certificate: Some(certificate_info(known)),
         connected_at_ms: known.first_used_ms,
         ..Default::default()
