@@ -289,10 +289,11 @@ fn each_once<'a>(
 fn are_distinct(records: &[(RecordData, u32)]) -> bool {
     // SRV targets differ in their first bytes, which the order of names compares last.
     let keys = records.iter().map(|(data, _)| match data {
-        RecordData::Srv { target, .. } => (target.as_str(), data),
-        _ => ("", data),
+        RecordData::Srv { target, .. } => (Some(target.as_str()), data),
+        // An empty string has a dangling pointer, for which glibc's AVX-512 `memcmp` is very slow.
+        _ => (None, data),
     });
-    let mut keys: Vec<(&str, &RecordData)> = keys.collect();
+    let mut keys: Vec<(Option<&str>, &RecordData)> = keys.collect();
     keys.sort_unstable();
     keys.windows(2).all(|pair| pair[0] != pair[1])
 }
