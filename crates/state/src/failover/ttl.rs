@@ -81,9 +81,18 @@ fn suspicion(service: &ServiceState, agents: &BTreeMap<AgentId, AgentState>) -> 
     if service.selection.basis == Basis::AllDown {
         return Some(TtlCause::AllDown);
     }
+    if !has_down_opinion(service) {
+        return None;
+    }
     let doubted = |one: &Served| is_doubted(service, agents, one);
     let routes = service.rerouting.routes.values().flatten();
     service.selection.served.iter().chain(routes).any(doubted).then_some(TtlCause::Doubted)
+}
+
+/// Returns `true` if any opinion is down. One scan is cheaper than a lookup of each served endpoint.
+fn has_down_opinion(service: &ServiceState) -> bool {
+    let mut checks = service.endpoints.values().flat_map(|endpoint| endpoint.checks.values());
+    checks.any(|check| check.opinions.values().any(|opinion| opinion.state == ObserverState::Down))
 }
 
 /// Returns `true` if an observer that counts sees the endpoint down, under a required check.
