@@ -114,6 +114,8 @@ pub(crate) struct ApplyContext<'a> {
     pub(crate) calls: Vec<EndedCall>,
     /// Published answers of the services that the entry renamed, until they are decided.
     pub(crate) before_rename: BTreeMap<ServiceId, Arc<Selection>>,
+    /// `true` in a dry run, whose events are discarded.
+    pub(crate) is_rehearsal: bool,
 }
 
 /// Actor to which an event is attributed.
@@ -149,6 +151,7 @@ impl<'a> ApplyContext<'a> {
             touched: BTreeMap::new(),
             calls: Vec::new(),
             before_rename: BTreeMap::new(),
+            is_rehearsal: false,
         }
     }
 

@@ -74,7 +74,7 @@ impl State {
         let data = self.data.unindexed();
         *data.index = index;
         *data.at = entry.at.max(*data.at);
-        let mut work = ApplyContext::new(index, entry);
+        let mut work = ApplyContext { is_rehearsal: true, ..ApplyContext::new(index, entry) };
         self.expire(&mut work);
         work
     }

@@ -53,8 +53,10 @@ impl State {
         if !declared.changed {
             return Ok(declared.into());
         }
-        let digest = stored::hash(service, self.data.logic_version).to_string();
-        work.emit(Some(&service.id), Event::ServiceApplied { digest });
+        if !work.is_rehearsal {
+            let digest = stored::hash(service, self.data.logic_version).to_string();
+            work.emit(Some(&service.id), Event::ServiceApplied { digest });
+        }
         let before = self.data.services.get(&service.id);
         let has_leases = before.is_some_and(|state| !state.leased.is_empty());
         let before = before.map(|state| (state.revision, Declaration::Service(state.declared())));
