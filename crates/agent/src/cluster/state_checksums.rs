@@ -18,11 +18,14 @@ const KEPT: usize = 12;
 
 /// The most consecutive comparisons that failovers may leave without a new checksum.
 const MAX_DEFERRALS: u32 = 15;
+/// The consecutive comparisons without a failover that end a series. Failovers come in waves.
+const QUIET_ROUNDS: u32 = 3;
 
 /// Defers checksums during a series of failovers.
 #[derive(Debug, Default)]
 pub(crate) struct ChecksumDeferral {
     busy_rounds: u32,
+    quiet_rounds_left: u32,
 }
 
 impl ChecksumDeferral {
@@ -31,7 +34,10 @@ impl ChecksumDeferral {
     /// Past the limit, every round computes one. Otherwise replicas could keep choosing different
     /// indexes, and never compare.
     pub(crate) fn should_defer(&mut self, has_moved_traffic: bool) -> bool {
-        self.busy_rounds = if has_moved_traffic { self.busy_rounds.saturating_add(1) } else { 0 };
+        self.quiet_rounds_left =
+            if has_moved_traffic { QUIET_ROUNDS } else { self.quiet_rounds_left.saturating_sub(1) };
+        let is_busy = self.quiet_rounds_left > 0;
+        self.busy_rounds = if is_busy { self.busy_rounds.saturating_add(1) } else { 0 };
         (1..=MAX_DEFERRALS).contains(&self.busy_rounds)
     }
 }
@@ -83,9 +89,19 @@ mod tests {
         let mut deferral = ChecksumDeferral::default();
         assert!((0..MAX_DEFERRALS).all(|_| deferral.should_defer(true)));
         assert!((0..100).all(|_| !deferral.should_defer(true)));
-        assert!(!deferral.should_defer(false));
+        assert!((0..QUIET_ROUNDS).all(|_| !deferral.should_defer(false)));
         assert!(deferral.should_defer(true));
+        assert!((1..QUIET_ROUNDS).all(|_| deferral.should_defer(false)));
         assert!(!deferral.should_defer(false));
+    }
+
+    #[test]
+    fn pauses_between_waves_of_failovers_count_towards_the_limit() {
+        let mut deferral = ChecksumDeferral::default();
+        assert!(!deferral.should_defer(false));
+        for (round, has_moved_traffic) in (0..100).zip([true, false, false].into_iter().cycle()) {
+            assert_eq!(deferral.should_defer(has_moved_traffic), round < MAX_DEFERRALS, "{round}");
+        }
     }
 
     #[test]
