@@ -181,42 +181,51 @@ pub async fn list_records(
     newest_first: bool,
     limit: u32,
 ) -> Result<pb::ListRecordsResponse, Failure> {
-    let answer = scan(client, filter, newest_first, limit).await?;
-    if let Some(missing) = holdfast_present::events::retention::left_out(&answer.pruned) {
-        note(&format!("warning: {missing}"));
-    }
-    Ok(answer)
+    let mut records = Vec::new();
+    let collect = |page: Vec<pb::AuditRecord>| {
+        records.extend(page);
+        Ok(())
+    };
+    let summary = visit_record_pages(client, filter, newest_first, limit, collect).await?;
+    Ok(pb::ListRecordsResponse { records, ..summary })
 }
 
-/// Up to `limit` records that fit, page by page.
-async fn scan(
+/// As [`list_records`], but passes the records of each page to `visit` instead of returning them.
+pub async fn visit_record_pages(
     client: &mut Client,
     filter: pb::AuditFilter,
     newest_first: bool,
     limit: u32,
+    mut visit: impl FnMut(Vec<pb::AuditRecord>) -> Result<(), Failure>,
 ) -> Result<pb::ListRecordsResponse, Failure> {
+    let mut remaining = limit;
     let mut all = pb::ListRecordsResponse::default();
     loop {
         client.renew();
-        let found = u32::try_from(all.records.len()).unwrap_or(u32::MAX);
         let message = pb::ListRecordsRequest {
             filter: Some(filter.clone()),
             newest_first,
-            page_size: AUDIT_PAGE_SIZE.min(limit.saturating_sub(found)),
+            page_size: AUDIT_PAGE_SIZE.min(remaining),
             page_token: all.next_page_token.clone(),
         };
         let asking = &*client;
         let page = rpc!(asking.call("search the audit chain"), audit.list_records(message)).await?;
         let stuck = page.next_page_token == all.next_page_token;
-        all.records.extend(page.records);
+        let mut records = page.records;
+        records.truncate(remaining as usize);
+        remaining -= u32::try_from(records.len()).unwrap_or(remaining);
+        visit(records)?;
         all.pruned.extend(page.pruned);
-        all.records.truncate(limit as usize);
         all.next_page_token = page.next_page_token;
         all.head = page.head;
-        if all.next_page_token.is_empty() || stuck || all.records.len() >= limit as usize {
-            return Ok(all);
+        if all.next_page_token.is_empty() || stuck || remaining == 0 {
+            break;
         }
     }
+    if let Some(missing) = holdfast_present::events::retention::left_out(&all.pruned) {
+        note(&format!("warning: {missing}"));
+    }
+    Ok(all)
 }
 
 /// Verifies the chain of a member. Errors: it is not reached, or it knows no replicated head to compare the end with.

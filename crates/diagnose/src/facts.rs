@@ -222,4 +222,14 @@ impl Facts {
     ) -> Result<pb::ListRecordsResponse, Failure> {
         reads::list_records(&mut self.client(), filter, true, limit).await
     }
+
+    /// As [`Self::audit_records`], but passes the records to `visit` page by page.
+    pub(crate) async fn visit_audit_pages(
+        &self,
+        filter: pb::AuditFilter,
+        limit: u32,
+        visit: impl FnMut(Vec<pb::AuditRecord>) -> Result<(), Failure>,
+    ) -> Result<pb::ListRecordsResponse, Failure> {
+        reads::visit_record_pages(&mut self.client(), filter, true, limit, visit).await
+    }
 }

@@ -47,6 +47,38 @@ pub struct AlertCounts {
     pub transient: usize,
 }
 
+/// The part of an event that an [`AlertReview`] needs. It is much smaller than an [`Event`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AlertTransition {
+    /// An alert of severity warning or higher started firing.
+    Began {
+        /// Key of the alert.
+        key: AlertKey,
+        /// `true` if it began muted.
+        muted: bool,
+    },
+    /// Somebody acknowledged an alert.
+    Acknowledged(AlertKey),
+    /// An alert resolved.
+    Ended(AlertKey),
+}
+
+impl AlertTransition {
+    /// Returns `None` for an event that a review ignores.
+    pub fn from_event(event: &Event) -> Option<Self> {
+        match event {
+            Event::AlertBegan { key, severity, muted } if *severity >= Severity::Warning => {
+                Some(Self::Began { key: key.clone(), muted: *muted })
+            }
+            Event::AlertAcknowledged { key, withdrawn: false, .. } => {
+                Some(Self::Acknowledged(key.clone()))
+            }
+            Event::AlertEnded { key } => Some(Self::Ended(key.clone())),
+            _ => None,
+        }
+    }
+}
+
 /// Counts the alerts of severity warning or higher in a sequence of audit records.
 #[derive(Debug, Default)]
 pub struct AlertReview {
@@ -64,32 +96,32 @@ pub struct AlertReview {
 impl AlertReview {
     /// Takes the next record. Alerts that started before the first record are ignored.
     pub fn record(&mut self, content: &Content) {
-        self.record_event(content.at, &content.event);
+        if let Some(transition) = AlertTransition::from_event(&content.event) {
+            self.record_transition(content.at, transition);
+        }
     }
 
-    /// As [`Self::record`], from only the time and the event of a record.
-    pub fn record_event(&mut self, at: Timestamp, event: &Event) {
-        match event {
-            Event::AlertBegan { key, severity, muted } if *severity >= Severity::Warning => {
-                self.pending.insert(key.clone(), at);
-                self.counts_of(key).fired += 1;
-                if *muted {
-                    *self.muted.entry(rule_name(key).to_owned()).or_default() += 1;
+    /// As [`Self::record`], from only the time and the transition of a record.
+    pub fn record_transition(&mut self, at: Timestamp, transition: AlertTransition) {
+        match transition {
+            AlertTransition::Began { key, muted } => {
+                self.counts_of(&key).fired += 1;
+                if muted {
+                    *self.muted.entry(rule_name(&key).to_owned()).or_default() += 1;
+                }
+                self.pending.insert(key, at);
+            }
+            AlertTransition::Acknowledged(key) => {
+                if self.pending.remove(&key).is_some() {
+                    self.counts_of(&key).acknowledged += 1;
                 }
             }
-            Event::AlertAcknowledged { key, withdrawn: false, .. }
-                if self.pending.contains_key(key) =>
-            {
-                self.pending.remove(key);
-                self.counts_of(key).acknowledged += 1;
-            }
-            Event::AlertEnded { key } => {
-                let began = self.pending.remove(key);
+            AlertTransition::Ended(key) => {
+                let began = self.pending.remove(&key);
                 if began.is_some_and(|began| at.since(began) < TRANSIENT_WITHIN) {
-                    self.counts_of(key).transient += 1;
+                    self.counts_of(&key).transient += 1;
                 }
             }
-            _ => {}
         }
     }
 

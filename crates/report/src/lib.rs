@@ -47,7 +47,7 @@ mod toil;
 mod trail;
 mod what_if;
 
-pub use alerts::{AlertCounts, AlertReview};
+pub use alerts::{AlertCounts, AlertReview, AlertTransition};
 pub use form::{AvailabilityReport, ReportForm, csv_text, markdown_text};
 pub use interchange::{ImportError, ImportHints, ImportedSlos, export_openslo, import_objectives};
 pub use recipe::{LineDifference, OtherSource, ReportRecipe, first_difference};

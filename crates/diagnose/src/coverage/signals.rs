@@ -9,7 +9,7 @@ use holdfast_client::failure::Failure;
 use holdfast_client::reads;
 use holdfast_ops::alert::{AlertFamily, AlertKey};
 use holdfast_ops::resource::{Journey, ResourceKind, ResourceSpec};
-use holdfast_report::{AlertCounts, AlertReview};
+use holdfast_report::{AlertCounts, AlertReview, AlertTransition};
 use holdfast_state::log::event::Event;
 use holdfast_types::spec::Service;
 use holdfast_types::time::spelled;
@@ -96,15 +96,24 @@ impl Signals {
             from_ms: Some(now.before(Duration::from_secs(REVIEWED_DAYS * 86_400)).0),
             ..pb::AuditFilter::default()
         };
-        let answer = facts.audit_records(filter, MAX_ALERT_RECORDS).await?;
-        if let Some(oldest) = answer.records.last().filter(|_| !answer.next_page_token.is_empty()) {
-            let since = Timestamp(oldest.at_ms);
+        let mut oldest = None;
+        let mut transitions = Vec::new();
+        let collect = |page: Vec<pb::AuditRecord>| -> Result<(), Failure> {
+            for record in page {
+                let at = Timestamp(record.at_ms);
+                let event: Event = reads::decode("event", record.event)?;
+                transitions.extend(AlertTransition::from_event(&event).map(|it| (at, it)));
+                oldest = Some(at);
+            }
+            Ok(())
+        };
+        let answer = facts.visit_audit_pages(filter, MAX_ALERT_RECORDS, collect).await?;
+        if let Some(since) = oldest.filter(|_| !answer.next_page_token.is_empty()) {
             self.unchecked.push(format!("alerts before {since} are not checked: too many fired"));
         }
         let mut review = AlertReview::default();
-        for record in answer.records.into_iter().rev() {
-            let event: Event = reads::decode("event", record.event)?;
-            review.record_event(Timestamp(record.at_ms), &event);
+        for (at, transition) in transitions.into_iter().rev() {
+            review.record_transition(at, transition);
         }
         let counts = review.counts();
         self.alerts =
