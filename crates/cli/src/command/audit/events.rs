@@ -155,6 +155,9 @@ fn rows(answer: &pb::ListRecordsResponse) -> Table {
 }
 
 #[cfg(test)]
+mod paging_tests;
+
+#[cfg(test)]
 mod tests {
     use super::*;
     use crate::cli::{Cli, Command};
