@@ -42,7 +42,7 @@ pub trait Consensus: Send + Sync + 'static {
     /// As `read_index`, for a holder that takes a writer lease from the result.
     ///
     /// The default suits only an implementation that counts leases from their withdrawal.
-    async fn read_for_lease(
+    async fn read_index_for_writer_lease(
         &self,
         _holder: LeaseHolder,
         within: Duration,
@@ -59,12 +59,12 @@ pub trait Consensus: Send + Sync + 'static {
     }
 
     /// Returns `true` if this node is empty, and does not form a group by itself.
-    fn awaits_data(&self) -> bool {
+    fn needs_join_or_restore(&self) -> bool {
         false
     }
 
     /// Returns `true` if this node takes a backup without a quorum, as the only voter.
-    fn restores_alone(&self) -> bool {
+    fn can_restore_without_quorum(&self) -> bool {
         false
     }
 
@@ -80,7 +80,7 @@ pub trait Consensus: Send + Sync + 'static {
     fn known_until(&self) -> Timestamp;
 
     /// This node's contact with a quorum. The default suits a group that cannot lose it.
-    fn contact(&self) -> QuorumContact {
+    fn quorum_contact(&self) -> QuorumContact {
         QuorumContact::Recent
     }
 
@@ -107,7 +107,7 @@ pub trait Consensus: Send + Sync + 'static {
     ) -> Result<Declared, Rejection>;
 
     /// A copy of the applied data; `None` if the implementation has no dry-run sessions.
-    fn fork(&self) -> Option<holdfast_state::Fork> {
+    fn fork_state(&self) -> Option<holdfast_state::Fork> {
         None
     }
 

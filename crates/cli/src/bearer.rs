@@ -167,7 +167,7 @@ impl TokenSource for Bearer {
         Box::pin(self.refresh_if_due())
     }
 
-    fn key_wait_failed_flag(&self) -> &AtomicBool {
+    fn signing_key_timeout_flag(&self) -> &AtomicBool {
         &self.has_waited
     }
 }

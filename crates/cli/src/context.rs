@@ -18,11 +18,11 @@ use crate::failure::Failure;
 use crate::options::{Options, parse_group};
 
 /// The TLS files that the options or the context name, for commands that ask no agent.
-pub(crate) fn tls_files(options: &Options) -> Result<ContextTls, Failure> {
-    Ok(tls_options(options).or(chosen_context(options)?.tls))
+pub(crate) fn resolve_tls_files(options: &Options) -> Result<ContextTls, Failure> {
+    Ok(tls_files_from_flags(options).or(chosen_context(options)?.tls))
 }
 
-fn tls_options(options: &Options) -> ContextTls {
+fn tls_files_from_flags(options: &Options) -> ContextTls {
     let flag = |flag: &Option<PathBuf>| flag.clone().filter(|file| !file.as_os_str().is_empty());
     ContextTls { ca: flag(&options.ca), cert: flag(&options.cert), key: flag(&options.key) }
 }
@@ -58,7 +58,7 @@ pub(crate) fn connection(options: &Options, now: Timestamp) -> Result<Connection
 /// Returns the agents' addresses and their CAs, for commands that manage logins.
 pub(crate) fn without_credentials(options: &Options) -> Result<(Vec<String>, Bearer), Failure> {
     let context = chosen_context(options)?;
-    let tls = tls_options(options).or(context.tls);
+    let tls = tls_files_from_flags(options).or(context.tls);
     if options.plaintext || context.plaintext && tls.ca.is_none() {
         return Err(Failure::usage("a cluster without TLS has no logins")
             .next("run commands with --plaintext and without a login"));
@@ -68,8 +68,8 @@ pub(crate) fn without_credentials(options: &Options) -> Result<(Vec<String>, Bea
 
 fn merge(options: &Options, context: ContextFile, now: Timestamp) -> Result<Connection, Failure> {
     let members = members(options, context.endpoints)?;
-    let tls = tls_options(options).or(context.tls);
-    let flags_name_files = tls_options(options) != ContextTls::default();
+    let tls = tls_files_from_flags(options).or(context.tls);
+    let flags_name_files = tls_files_from_flags(options) != ContextTls::default();
     let plaintext = options.plaintext || context.plaintext && !flags_name_files;
     let security = if plaintext { Security::Plaintext } else { authenticated(tls, &members, now)? };
     members.iter().try_for_each(|member| check_plaintext(member, &security))?;

@@ -31,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(crate) use holdfast_client::GroupHints;
 
-pub(crate) use self::hints::GroupFlagHint;
+pub(crate) use self::hints::RegionGroupAdvice;
 use self::reach::{Reach, is_of, reach_of};
 use self::scope::Scope;
 use crate::cli::{Cli, Command};
@@ -188,11 +188,11 @@ pub(crate) fn in_all<T>(
     client: &Client,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
 ) -> impl Future<Output = Vec<(String, Result<T, Failure>)>> {
-    query_all_with_timeout(client, first_response_timeout, work)
+    query_all_groups_with_timeout(client, first_response_timeout, work)
 }
 
 /// As [`in_all`], with another limit for the first response of a region group.
-pub(crate) async fn query_all_with_timeout<T>(
+pub(crate) async fn query_all_groups_with_timeout<T>(
     client: &Client,
     limit: fn(&Client) -> Duration,
     work: impl AsyncFn(Client) -> Result<T, Failure>,
@@ -265,7 +265,7 @@ fn conclude(
     // What one group lacks, such as a pause to end or a service that matches, another may have.
     let lacks = |failure: &Failure| {
         failure.is_about_absence()
-            || failure.is_no_match()
+            || failure.is_unmatched_filter()
             || failure.refusal_cause() == Some(RefusalCause::NoPoolInRegion)
     };
     if came.iter().all(|(_, outcome)| outcome.is_err()) {

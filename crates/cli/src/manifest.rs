@@ -15,9 +15,9 @@ use crate::text_input;
 
 /// Resolves the file names in a manifest relative to a directory.
 #[derive(Debug)]
-pub(crate) struct DirectoryResolver<'a>(pub(crate) &'a Path);
+pub(crate) struct RelativeFileResolver<'a>(pub(crate) &'a Path);
 
-impl Resolver for DirectoryResolver<'_> {
+impl Resolver for RelativeFileResolver<'_> {
     fn read(&self, name: &str) -> io::Result<Vec<u8>> {
         let mut bytes = Vec::new();
         File::open(self.0.join(name))?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
@@ -50,7 +50,7 @@ pub(crate) fn parse(
     format: Format,
     base: &Path,
 ) -> Result<Vec<Manifest>, ManifestError> {
-    holdfast_manifest::parse(text, format, &DirectoryResolver(base))
+    holdfast_manifest::parse(text, format, &RelativeFileResolver(base))
 }
 
 #[cfg(test)]

@@ -15,11 +15,12 @@ use crate::output::note;
 /// The list of members that the agent of an `init` or `join` host keeps, relative to its context.
 const LOCAL_MEMBERS: &str = "tls/members";
 
-static RUNNING_REFRESHERS: Mutex<BTreeMap<RefresherKey, Refresher>> = Mutex::new(BTreeMap::new());
+static RUNNING_REFRESHERS: Mutex<BTreeMap<RefresherCacheKey, Refresher>> =
+    Mutex::new(BTreeMap::new());
 
 /// What the addresses in `--endpoint` mean. Those of a context are always seeds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum EndpointMode {
+pub(crate) enum EndpointDiscoveryMode {
     /// Only these agents are asked.
     Exact,
     /// The other members are discovered through them.
@@ -27,19 +28,23 @@ pub(crate) enum EndpointMode {
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct RefresherKey {
+struct RefresherCacheKey {
     file: Option<PathBuf>,
     endpoints: Vec<String>,
     discovers: bool,
 }
 
 /// Has a new client follow the members, and keeps its certificate current.
-pub(crate) fn attach(client: Client, options: &Options, endpoints: EndpointMode) -> Client {
+pub(crate) fn attach(
+    client: Client,
+    options: &Options,
+    endpoints: EndpointDiscoveryMode,
+) -> Client {
     let context = context_path(options).filter(|_| !has_explicit_endpoints(options));
-    let discovers = context.is_some() || endpoints == EndpointMode::Seeds;
+    let discovers = context.is_some() || endpoints == EndpointDiscoveryMode::Seeds;
     let mut files = [&context, &options.cert, &options.ca].into_iter().flatten();
     let file = files.find(|file| file.is_file()).cloned().or_else(|| context_path(options));
-    let key = RefresherKey { file, endpoints: client.members(), discovers };
+    let key = RefresherCacheKey { file, endpoints: client.members(), discovers };
     let mut running = RUNNING_REFRESHERS.lock();
     let refresher = running.entry(key).or_insert_with_key(|key| {
         let listed = context

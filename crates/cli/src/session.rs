@@ -12,7 +12,7 @@ use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Output, Page};
-use crate::refreshers::{self, EndpointMode};
+use crate::refreshers::{self, EndpointDiscoveryMode};
 
 /// What a command comes to.
 pub type Outcome = Result<Exit, Failure>;
@@ -57,12 +57,12 @@ impl Session {
 
     /// A client of the cluster that the options name. Errors: what is missing or wrong.
     pub(crate) fn client(&self) -> Result<Client, Failure> {
-        self.connect(EndpointMode::Exact)
+        self.connect(EndpointDiscoveryMode::Exact)
     }
 
     /// The same for a program that must outlive the agents in `--endpoint`.
     pub(crate) fn long_running_client(&self) -> Result<Client, Failure> {
-        self.connect(EndpointMode::Seeds)
+        self.connect(EndpointDiscoveryMode::Seeds)
     }
 
     /// A client for a result that is about one agent, which must be one that the user has named.
@@ -71,7 +71,7 @@ impl Session {
         client.among(|address| client.connection().members.iter().any(|one| one == address))
     }
 
-    fn connect(&self, endpoints: EndpointMode) -> Result<Client, Failure> {
+    fn connect(&self, endpoints: EndpointDiscoveryMode) -> Result<Client, Failure> {
         let request_id =
             self.options.request_id.unwrap_or_else(|| RequestId(uuid::Uuid::new_v4().as_u128()));
         let client = match &self.shared {

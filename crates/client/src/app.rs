@@ -91,7 +91,7 @@ fn run_tasks(
     let settings = Settings {
         discovers: true,
         local_members: Vec::new(),
-        store: config.store(),
+        store: config.state_store(),
         report: |message| tracing::info!("{message}"),
     };
     let refresher = Refresher::start(&connection, settings);

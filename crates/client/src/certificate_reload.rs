@@ -126,7 +126,7 @@ impl ReloadingCertificate {
         }
         texts.check(crate::now()).map_err(unusable)?;
         let configured = read(file);
-        let name = renewed_document_name(&configured);
+        let name = renewed_certificate_name(&configured);
         // An agent or another program may share the CA file, and must not inherit this trust.
         let is_protected =
             part == Part::Authorities || pem::holds_key(&configured) || !has_write_permission(file);
@@ -148,7 +148,7 @@ impl PemContents {
     fn read(files: &TlsFiles, store: &Store) -> Self {
         let current = |file: &Path| {
             let configured = read(file);
-            store.read(&renewed_document_name(&configured)).unwrap_or(configured)
+            store.read(&renewed_certificate_name(&configured)).unwrap_or(configured)
         };
         let ca = files.ca.iter().map(|file| current(file) + "\n").collect();
         Self { cert: current(&files.cert), key: read(&files.key), ca }
@@ -169,7 +169,7 @@ pub fn load(files: &TlsFiles, store: &Store, now: Timestamp) -> Result<TlsMateri
     TlsMaterial::load(files, now)
 }
 
-fn renewed_document_name(configured: &str) -> String {
+fn renewed_certificate_name(configured: &str) -> String {
     document_name("renewed", configured)
 }
 

@@ -41,7 +41,7 @@ pub trait TokenSource: Debug + Send + Sync {
     /// Refreshes a token that expires soon, and returns whether that was due.
     fn refresh(&self) -> BoxFuture<'_, Result<bool, Failure>>;
     /// Set when a wait for an agent to fetch the signing key was in vain, until a call succeeds.
-    fn key_wait_failed_flag(&self) -> &AtomicBool;
+    fn signing_key_timeout_flag(&self) -> &AtomicBool;
 }
 
 /// How a client proves who it is.

@@ -84,7 +84,7 @@ impl Failure {
     }
 
     /// Creates the failure for a filter that selects nothing.
-    pub fn no_match(message: impl Into<String>) -> Self {
+    pub fn unmatched_filter(message: impl Into<String>) -> Self {
         let mut failure = Self::error(message);
         failure.0.matches_nothing = true;
         failure
@@ -204,13 +204,13 @@ impl Failure {
     }
 
     /// Adds the advice to look in these region groups.
-    pub(crate) fn suggest_groups(mut self, groups: &str) -> Self {
+    pub(crate) fn with_region_group_hint(mut self, groups: &str) -> Self {
         self.0.suggests_group = true;
         self.also(format!("if it is in a region group ({groups}), add --in GROUP"))
     }
 
     /// Returns `true` if the next step already refers the user to another group.
-    pub fn suggests_group(&self) -> bool {
+    pub fn has_region_group_hint(&self) -> bool {
         self.0.suggests_group
     }
 
@@ -230,7 +230,7 @@ impl Failure {
     }
 
     /// Returns `true` if a filter selected nothing.
-    pub fn is_no_match(&self) -> bool {
+    pub fn is_unmatched_filter(&self) -> bool {
         self.0.matches_nothing
     }
 

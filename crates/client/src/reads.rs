@@ -11,7 +11,7 @@ use holdfast_wire::pb::v1 as pb;
 
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::stale_reads::read_without_warning;
+use crate::stale_reads::read_without_stale_warning;
 use crate::stubs::plans;
 use crate::{AsOf, Client, note, rpc};
 
@@ -103,7 +103,7 @@ pub fn resource(entry: &pb::ResourceEntry) -> Result<Resource, Failure> {
 /// All declarations of a kind, each with its revision.
 ///
 /// In a list of all groups, a region leaves out what it has inherited.
-pub async fn list_group_owned_resources(
+pub async fn list_resources_without_inherited(
     client: &mut Client,
     kind: ResourceKind,
     stale: bool,
@@ -229,7 +229,7 @@ pub async fn visit_record_pages(
 }
 
 /// Verifies the chain of a member. Errors: it is not reached, or it knows no replicated head to compare the end with.
-pub async fn verify_log(
+pub async fn verify_audit_log(
     client: &Client,
     first: Option<u64>,
     last: Option<u64>,
@@ -258,7 +258,9 @@ pub async fn list_incidents(
 }
 
 /// Asks one agent what it holds.
-pub async fn offline_state(client: &Client) -> Result<pb::GetOfflineStateResponse, Failure> {
+pub async fn get_offline_overrides(
+    client: &Client,
+) -> Result<pb::GetOfflineStateResponse, Failure> {
     let message = pb::GetOfflineStateRequest {};
     rpc!(client.call("list offline overrides"), offline.get_offline_state(message)).await
 }
@@ -266,7 +268,7 @@ pub async fn offline_state(client: &Client) -> Result<pb::GetOfflineStateRespons
 /// Returns the last checks of all plans; none from an agent of a release without plans.
 pub async fn list_plan_checks(client: &Client, stale: bool) -> Result<Vec<pb::PlanCheck>, Failure> {
     let answer =
-        read_without_warning(client, "check plans", stale, async |channel, consistency| {
+        read_without_stale_warning(client, "check plans", stale, async |channel, consistency| {
             let message = pb::CheckPlansRequest { plan: String::new(), consistency, group: 0 };
             match plans(channel).check_plans(client.request(message)).await {
                 Err(status) if status.code() == tonic::Code::Unimplemented => {

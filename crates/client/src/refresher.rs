@@ -15,8 +15,8 @@ use std::time::Duration;
 use holdfast_state::ActorKind;
 use holdfast_types::RequestId;
 
-use self::discovery::Discovery;
-use self::renewal::Renewal;
+use self::discovery::MemberDiscovery;
+use self::renewal::CertificateRenewer;
 use crate::Client;
 use crate::connection::{Connection, Security};
 use crate::exit::Exit;
@@ -76,9 +76,9 @@ impl Refresher {
         }
         let is_off = std::env::var_os("HOLDFAST_DISCOVERY").is_some_and(|value| value == "off");
         let discovery = (settings.discovers && !is_off)
-            .then(|| Discovery::load(connection, &settings, Arc::clone(&roster)));
+            .then(|| MemberDiscovery::load(connection, &settings, Arc::clone(&roster)));
         let renewal = match &connection.security {
-            Security::Mutual(files) => Some(Renewal::new(Arc::clone(files), &settings)),
+            Security::Mutual(files) => Some(CertificateRenewer::new(Arc::clone(files), &settings)),
             Security::Bearer(_) | Security::Plaintext => None,
         };
         if discovery.is_some() || renewal.is_some() {
@@ -109,24 +109,24 @@ impl Drop for Refresher {
 }
 
 /// One round of a refresher.
-struct Round {
+struct RefreshRound {
     client: Client,
     /// Whether the process may be a short command, which must stay fast and quiet.
     is_first: bool,
     progress: SyncSender<RefreshProgress>,
 }
 
-impl Round {
+impl RefreshRound {
     /// Asks a command that has finished to wait for the rest of the round.
-    fn signal_change(&self) {
+    fn report_change_found(&self) {
         // A full channel means that the first round is over.
         let _ = self.progress.try_send(RefreshProgress::FoundChange);
     }
 }
 
 struct RefreshWorker {
-    discovery: Option<Discovery>,
-    renewal: Option<Renewal>,
+    discovery: Option<MemberDiscovery>,
+    renewal: Option<CertificateRenewer>,
     settings: Settings,
     roster: Arc<SharedRoster>,
 }
@@ -152,7 +152,7 @@ impl RefreshWorker {
         // The program's own client reports an unusable address.
         let Ok(client) = Client::new(connection, RequestId(0), TIMEOUT) else { return };
         let client = client.clone_for_background_refresh(Arc::clone(&self.roster));
-        let mut round = Round { client, is_first: true, progress };
+        let mut round = RefreshRound { client, is_first: true, progress };
         let mut was_stored = true;
         let mut failures = 0;
         loop {
@@ -186,7 +186,7 @@ impl RefreshWorker {
         }
     }
 
-    async fn refresh(&mut self, round: &Round) -> Result<(), Failure> {
+    async fn refresh(&mut self, round: &RefreshRound) -> Result<(), Failure> {
         let discovery = async {
             match &mut self.discovery {
                 Some(discovery) => discovery.refresh(round).await,

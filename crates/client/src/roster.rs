@@ -25,7 +25,7 @@ pub(crate) struct Roster {
 
 impl Roster {
     /// Replaces the discovered members. The oldest stay in `seen`, so false lists cannot push them out.
-    pub(crate) fn set_discovered(&mut self, discovered: Vec<String>) {
+    pub(crate) fn set_discovered_members(&mut self, discovered: Vec<String>) {
         for address in self.discovered.iter().chain(&discovered) {
             if self.seen.len() < MAX_SEEN && !self.seen.contains(address) {
                 self.seen.push(address.clone());

@@ -42,7 +42,7 @@ pub async fn read<T>(
     stale: bool,
     attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
 ) -> Result<T, Failure> {
-    let (answer, is_stale) = read_without_warning(client, what, stale, attempt).await?;
+    let (answer, is_stale) = read_without_stale_warning(client, what, stale, attempt).await?;
     if is_stale {
         report_age(client).await;
     }
@@ -50,7 +50,7 @@ pub async fn read<T>(
 }
 
 /// The same, for whoever says itself how old it is; returns whether no quorum was asked.
-pub async fn read_without_warning<T>(
+pub async fn read_without_stale_warning<T>(
     client: &Client,
     what: impl AsRef<str>,
     stale: bool,
@@ -141,7 +141,7 @@ pub async fn member_has_quorum(client: &Client) -> bool {
 
 /// Waits until the member asked last tells nothing new while another one would, and says so. Where no other one would, it
 /// says that once and waits on.
-pub async fn await_member_lag(client: &Client) {
+pub async fn wait_until_member_is_stale(client: &Client) {
     let mut has_warned = false;
     loop {
         tokio::time::sleep(QUORUM_POLL_INTERVAL).await;
@@ -200,7 +200,7 @@ pub async fn report_age(client: &Client) {
     if client.is_in_process() || client.as_of().get().is_some() {
         return;
     }
-    match query_last_member(client).await {
+    match query_last_used_member(client).await {
         Ok(seen) if !seen.quorum => {
             note(&age_in_words(&seen));
             note_age(client, &seen);
@@ -223,7 +223,7 @@ pub fn report_unknown_age(client: &Client) {
 
 /// Warns if the audit store of the member asked last is halted, or lacks records.
 pub async fn report_audit_problem(client: &Client) {
-    let seen = last_member_view(client).await;
+    let seen = last_used_member_view(client).await;
     if let Some(seen) = seen.filter(|seen| !seen.audit_problem.is_empty()) {
         let node = seen.node.as_ref().map_or("", |node| &node.name);
         note(&format!(
@@ -236,7 +236,7 @@ pub async fn report_audit_problem(client: &Client) {
 
 /// The time up to which the member asked last knows what happened: now, or its last contact with a quorum.
 pub async fn known_until(client: &Client) -> Timestamp {
-    let seen = last_member_view(client).await;
+    let seen = last_used_member_view(client).await;
     let now = crate::now();
     seen.map_or(now, |seen| contact_at(&seen, now))
 }
@@ -286,11 +286,11 @@ pub async fn member_view(client: &Client, member: &str) -> Option<pb::GetCluster
 }
 
 /// How the member asked last sees the cluster. One that has just answered may take the whole timeout.
-pub async fn last_member_view(client: &Client) -> Option<pb::GetClusterResponse> {
-    query_last_member(client).await.ok()
+pub async fn last_used_member_view(client: &Client) -> Option<pb::GetClusterResponse> {
+    query_last_used_member(client).await.ok()
 }
 
-async fn query_last_member(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
+async fn query_last_used_member(client: &Client) -> Result<pb::GetClusterResponse, Failure> {
     let limit = if client.was_answered() { client.timeout() } else { STATUS_TIMEOUT };
     query_member_with_timeout(client, &client.last_asked(), limit).await
 }

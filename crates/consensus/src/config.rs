@@ -140,12 +140,12 @@ pub struct GroupConfig {
     /// A new group takes changes of people and programs only once it is [told to](crate::Group::open).
     pub opens_when_told: bool,
     /// How this member gets its first state.
-    pub bootstrap: Bootstrap,
+    pub bootstrap: BootstrapMode,
 }
 
 /// How a member with an empty data directory gets its first state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Bootstrap {
+pub enum BootstrapMode {
     /// The configured members form the group whenever all of them are empty.
     Static,
     /// A leader adds it.
@@ -172,7 +172,7 @@ impl GroupConfig {
             founding: None,
             patience: Duration::from_secs(5),
             opens_when_told: false,
-            bootstrap: Bootstrap::Static,
+            bootstrap: BootstrapMode::Static,
         }
     }
 

@@ -43,7 +43,9 @@ mod types;
 
 pub use audit_sink::{AuditSink, NoAudit};
 pub use compat::*;
-pub use config::{Bootstrap, GroupConfig, GroupDeps, ListenAddresses, Member, Storage, Timings};
+pub use config::{
+    BootstrapMode, GroupConfig, GroupDeps, ListenAddresses, Member, Storage, Timings,
+};
 pub use error::{
     Attempts, ChangeError, ProposeError, ReadError, RecoverError, RestoreError, StartError,
 };

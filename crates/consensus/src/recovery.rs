@@ -138,7 +138,7 @@ impl Recovery {
     /// Appends it through a running Raft, from which the caller keeps all messages of peers.
     ///
     /// Errors: the group has to be restarted, which completes the recovery.
-    pub(crate) async fn append_through_running_raft(
+    pub(crate) async fn append_entries_while_running(
         &self,
         raft: &Raft,
         log: &LogStore,

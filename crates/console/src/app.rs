@@ -84,14 +84,14 @@ pub(crate) struct Shared {
 impl Pages {
     /// Creates the pages. With `grafana`, they link to its dashboards.
     pub fn new(agents: Arc<dyn Agents>, grafana: Option<Grafana>) -> Self {
-        Self::with_shared_keys(agents, grafana, Vec::new)
+        Self::with_session_keys(agents, grafana, Vec::new)
     }
 
     /// Creates pages whose sessions and links work at every host that has the same keys.
     ///
     /// `keys` returns the current ones: the first seals, and all open. While there is none, a
     /// random key of this process is used.
-    pub fn with_shared_keys(
+    pub fn with_session_keys(
         agents: Arc<dyn Agents>,
         grafana: Option<Grafana>,
         keys: impl Fn() -> Vec<[u8; 32]> + Send + Sync + 'static,

@@ -13,7 +13,7 @@ use tonic::Status;
 use tonic::metadata::MetadataMap;
 
 use crate::{
-    ConsoleIssuer, ConsoleUrl, Pages, Session, SessionHost, SharedConsole, SharedConsoleConfig,
+    ConsoleIssuer, ConsoleUrl, Pages, Session, SessionBackend, SharedConsole, SharedConsoleConfig,
 };
 
 /// How users sign in to a shared console with one issuer.
@@ -32,20 +32,20 @@ pub struct SignInConfig {
 }
 
 /// A host that shares nothing with others, so the console's own record of sign-outs is complete.
-struct StandaloneSessionHost<F>(F);
+struct StandaloneSessionBackend<F>(F);
 
-impl<F: Fn(&Actor) -> Result<MetadataMap, String> + Send + Sync> SessionHost
-    for StandaloneSessionHost<F>
+impl<F: Fn(&Actor) -> Result<MetadataMap, String> + Send + Sync> SessionBackend
+    for StandaloneSessionBackend<F>
 {
     fn now(&self) -> Timestamp {
         SystemClock.now()
     }
 
-    fn act_as(&self, user: &Actor) -> Result<MetadataMap, String> {
+    fn impersonation_metadata(&self, user: &Actor) -> Result<MetadataMap, String> {
         (self.0)(user)
     }
 
-    fn bound_groups(&self, user: &Actor) -> Vec<String> {
+    fn groups_with_role_bindings(&self, user: &Actor) -> Vec<String> {
         user.groups.clone()
     }
 
@@ -59,7 +59,7 @@ impl<F: Fn(&Actor) -> Result<MetadataMap, String> + Send + Sync> SessionHost
 }
 
 impl SharedConsole {
-    /// Creates a console for one issuer and one process. See [`Self::with_host`] for a cluster.
+    /// Creates a console for one issuer and one process. See [`Self::with_session_backend`] for a cluster.
     ///
     /// `act_as` returns the metadata with which API requests act as a user, or why they cannot.
     pub fn new(
@@ -72,6 +72,6 @@ impl SharedConsole {
         let issuer = IssuerConfig { provider: challenge, claims, ..IssuerConfig::default() };
         let issuers = vec![ConsoleIssuer { issuer: Issuer::new(issuer, provider), client }];
         let config = SharedConsoleConfig { url, issuers, session_lifetime };
-        Self::with_host(config, pages, Arc::new(StandaloneSessionHost(act_as)))
+        Self::with_session_backend(config, pages, Arc::new(StandaloneSessionBackend(act_as)))
     }
 }

@@ -36,4 +36,4 @@ pub use compat::SignInConfig;
 pub use console_url::ConsoleUrl;
 pub use grafana::Grafana;
 pub use server::{ConsoleServer, Operator};
-pub use shared::{ConsoleIssuer, Session, SessionHost, SharedConsole, SharedConsoleConfig};
+pub use shared::{ConsoleIssuer, Session, SessionBackend, SharedConsole, SharedConsoleConfig};

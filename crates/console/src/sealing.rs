@@ -7,10 +7,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Returns the keys that the agents currently share. The first seals, and all open.
-type SharedKeys = dyn Fn() -> Vec<[u8; 32]> + Send + Sync;
+type SealingKeySource = dyn Fn() -> Vec<[u8; 32]> + Send + Sync;
 
 pub(crate) struct Sealer {
-    shared_keys: Box<SharedKeys>,
+    shared_keys: Box<SealingKeySource>,
     /// Seals while there is no shared key.
     local_key: [u8; 32],
 }

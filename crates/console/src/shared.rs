@@ -34,7 +34,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tonic::metadata::MetadataValue;
 
-pub use self::sessions::{Session, SessionHost};
+pub use self::sessions::{Session, SessionBackend};
 use self::sign_in::{MAX_TARGET, Notice, Prompt};
 use self::sign_out::EndedSessions;
 use crate::actions::unsent_link;
@@ -72,7 +72,7 @@ pub struct ConsoleIssuer {
 pub struct SharedConsole {
     config: SharedConsoleConfig,
     pages: Pages,
-    host: Arc<dyn SessionHost>,
+    host: Arc<dyn SessionBackend>,
     signed_out: EndedSessions,
     /// A queue for each issuer, so that one that is down does not delay the others.
     sign_ins: Vec<Semaphore>,
@@ -86,10 +86,10 @@ impl fmt::Debug for SharedConsole {
 
 impl SharedConsole {
     /// Creates a console whose sessions are sealed with the keys of `pages`.
-    pub fn with_host(
+    pub fn with_session_backend(
         config: SharedConsoleConfig,
         pages: Pages,
-        host: Arc<dyn SessionHost>,
+        host: Arc<dyn SessionBackend>,
     ) -> Self {
         let sign_ins = config.issuers.iter().map(|_| Semaphore::new(SIGN_INS_AT_ONCE)).collect();
         Self { config, pages, host, signed_out: EndedSessions::default(), sign_ins }
@@ -138,7 +138,7 @@ impl SharedConsole {
         let Some(session) = self.session(&head.headers) else {
             return self.without_session(&head, body).await;
         };
-        match self.host.act_as(&session.user()) {
+        match self.host.impersonation_metadata(&session.user()) {
             Ok(mut metadata) => {
                 let note = MetadataValue::from_bytes(session.groups_note.as_bytes());
                 metadata.insert_bin(GROUPS_NOTE_METADATA, note);

@@ -254,7 +254,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stale_agent_marks_its_last_decision() {
         let (agent, _) = start(serving([1, 0, 0]));
-        let source = agent.source.clone().with_stale_groups(|| vec![GroupId::GLOBAL]);
+        let source = agent.source.clone().with_stale_group_lookup(|| vec![GroupId::GLOBAL]);
         let check = AgentCheck::new(source, tokens(), OVERLAP);
         assert_eq!(poll(&check, "pool/eu").await, "up 100% #stale\n");
         assert_eq!(poll(&check, "pool/us").await, "down #not served, stale\n");

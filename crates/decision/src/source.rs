@@ -52,7 +52,7 @@ impl Source {
 
     /// Sets the function that lists the groups whose decisions may be out of date.
     #[must_use]
-    pub fn with_stale_groups(
+    pub fn with_stale_group_lookup(
         self,
         list: impl Fn() -> Vec<GroupId> + Send + Sync + 'static,
     ) -> Self {

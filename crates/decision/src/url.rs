@@ -250,7 +250,7 @@ mod tests {
             (GroupId(2), "/served/shop?require_quorum=true", (200, false)),
             (GroupId(2), "/served/other", (404, true)),
         ] {
-            let source = agent.source.clone().with_stale_groups(move || vec![stale]);
+            let source = agent.source.clone().with_stale_group_lookup(move || vec![stale]);
             let routes = router(source, Tokens::default());
             let (status, headers, body) = send(&routes, request("GET", path)).await;
             assert_eq!((status, headers.contains_key(STALE_HEADER)), expected, "{path}");

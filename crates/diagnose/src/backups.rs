@@ -9,7 +9,7 @@ use holdfast_types::time::spelled;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 
-use crate::survey::{MAX_ACK_AGE_MS, Survey, awaits_data};
+use crate::survey::{MAX_ACK_AGE_MS, Survey, needs_join_or_restore};
 use crate::{Facts, Finding, Level};
 
 const CHECK: &str = "backups";
@@ -76,7 +76,7 @@ pub fn exclude_lost_backups(ledger: &mut BackupLedger, survey: &Survey) -> Optio
         }
         let member = survey.members.iter().find(|member| member.listed.name == name);
         member.is_some_and(|member| match &member.answer {
-            Ok(seen) => !awaits_data(seen),
+            Ok(seen) => !needs_join_or_restore(seen),
             // This client may be unable to reach a host that the leader hears.
             Err(_) => member.listed.last_heard_ms.is_some_and(|ago| ago <= MAX_ACK_AGE_MS),
         })

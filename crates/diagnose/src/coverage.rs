@@ -26,7 +26,7 @@ use holdfast_types::spec::Tier;
 
 pub use self::backlog::{Backlog, BacklogItem, WaiverEntry, WaiverState};
 pub use self::cluster::GroupInventories;
-pub use self::exceptions::Exception;
+pub use self::exceptions::PolicyException;
 pub use self::gaps::{AssessedService, Criterion, Gap, assess};
 pub use self::inventory::{History, Inventory};
 pub use self::waivers::Waiver;

@@ -49,7 +49,7 @@ pub struct Options {
 pub async fn check_cluster(client: &Client, survey: &Survey, options: Options) -> Vec<Finding> {
     let facts = &Facts::from_survey(client, survey, true);
     let mut findings = agents::check_members(survey);
-    findings.extend(agents::check_other_clusters(client, survey).await);
+    findings.extend(agents::check_conflicting_clusters(client, survey).await);
     findings.extend(agents::check_quorum(survey, margin::from_survey(survey)));
     findings.extend(placement::check(facts, survey).await);
     findings.extend(agents::check_membership_changes(survey));
@@ -84,7 +84,7 @@ pub async fn check_from_one_agent(facts: &Facts, survey: &Survey) -> Vec<Finding
     findings.extend(agents::check_membership_changes(survey));
 
     let mut local = check_agent_reports(survey);
-    let offline_state = reads::offline_state(&facts.client()).await.ok();
+    let offline_state = reads::get_offline_overrides(&facts.client()).await.ok();
     local.extend(offline::check(offline_state.as_slice()));
     local.extend(expiry::check(facts, survey).await);
     // A pass would claim that the other agents are healthy too.
@@ -145,7 +145,7 @@ async fn check_services(facts: &Facts) -> Vec<Finding> {
     let overview = match facts.overview().await {
         Ok(overview) => overview,
         Err(failure) if failure.is_denied() => {
-            return vec![Finding::unreadable("services", &failure)];
+            return vec![Finding::from_read_failure("services", &failure)];
         }
         Err(failure) => {
             let text = format!("the services could not be listed: {}", failure.message());
@@ -153,8 +153,9 @@ async fn check_services(facts: &Facts) -> Vec<Finding> {
         }
     };
     let causes = services::causes(facts, &overview.services).await;
-    let mut findings = services::check_pauses(overview);
-    let (new, established) = new_endpoints::separate_new_endpoints(facts, overview).await;
+    let mut findings = services::check_automation_pauses(overview);
+    let (new, established) =
+        new_endpoints::partition_services_by_new_endpoints(facts, overview).await;
     findings.extend(new_endpoints::finding(&new));
     if new.is_empty() || !established.is_empty() {
         findings.extend(services::check(&established, &causes));

@@ -4,7 +4,7 @@
 //! that hangs costs one timeout for each list instead of one for each check.
 
 use holdfast_client::failure::Failure;
-use holdfast_client::stale_reads::read_without_warning;
+use holdfast_client::stale_reads::read_without_stale_warning;
 use holdfast_client::{Client, reads, rpc, stubs};
 use holdfast_ops::resource::{Resource, ResourceKind};
 use holdfast_types::Timestamp;
@@ -174,7 +174,7 @@ impl Facts {
     /// Returns the drills and their runs; none from a release without drills.
     pub(crate) async fn drills(&self) -> Result<pb::ListDrillsResponse, Failure> {
         let client = self.client();
-        let read = read_without_warning(
+        let read = read_without_stale_warning(
             &client,
             "list drills",
             self.stale,
@@ -194,8 +194,10 @@ impl Facts {
     pub(crate) async fn slos(&self) -> Result<Vec<pb::SloSummary>, Failure> {
         let client = self.client();
         let message = pb::ListSlosRequest { page_size: SLO_PAGE_SIZE, ..Default::default() };
-        let read =
-            rpc!(read_without_warning(client, "list SLOs", self.stale), slos.list_slos(message));
+        let read = rpc!(
+            read_without_stale_warning(client, "list SLOs", self.stale),
+            slos.list_slos(message)
+        );
         Ok(read.await?.0.slos)
     }
 
@@ -203,7 +205,7 @@ impl Facts {
         let client = self.client();
         let message = pb::GetBackupsRequest::default();
         let read = rpc!(
-            read_without_warning(client, "list backups", self.stale),
+            read_without_stale_warning(client, "list backups", self.stale),
             backups.get_backups(message)
         );
         Ok(read.await?.0)

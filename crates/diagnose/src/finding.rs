@@ -67,7 +67,7 @@ impl Finding {
     }
 
     /// Reports a check whose input could not be read.
-    pub(crate) fn unreadable(check: &'static str, failure: &Failure) -> Self {
+    pub(crate) fn from_read_failure(check: &'static str, failure: &Failure) -> Self {
         if failure.is_denied() {
             Self::denied(check, Verb::Read)
         } else {

@@ -18,8 +18,8 @@ const CHECK: &str = "lints";
 
 /// Returns a warning for each likely mistake.
 pub async fn check(facts: &Facts, cluster: &pb::GetClusterResponse) -> Vec<Finding> {
-    let warnings = read_and_lint(facts, cluster).await;
-    warnings.unwrap_or_else(|failure| vec![Finding::unreadable(CHECK, &failure)])
+    let warnings = lint_stored_resources(facts, cluster).await;
+    warnings.unwrap_or_else(|failure| vec![Finding::from_read_failure(CHECK, &failure)])
 }
 
 /// Condenses the warnings into a note, which does not change the exit code of `doctor`.
@@ -29,7 +29,7 @@ pub(crate) fn summarize(findings: &[Finding]) -> Option<Finding> {
     Some(Finding::note(CHECK, format!("{count}, starting with {}", first.text), first.next_step()))
 }
 
-async fn read_and_lint(
+async fn lint_stored_resources(
     facts: &Facts,
     cluster: &pb::GetClusterResponse,
 ) -> Result<Vec<Finding>, Failure> {

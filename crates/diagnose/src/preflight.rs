@@ -59,11 +59,11 @@ pub fn check(cluster: &ClusterState, policy: &PreflightPolicy) -> Vec<CheckResul
         let is_waived = finding.level == Level::Bad && policy.waived.contains(&finding.check);
         CheckResult { finding, is_waived, region }
     };
-    let findings = check_group(&cluster.main, policy).into_iter();
+    let findings = check_raft_group(&cluster.main, policy).into_iter();
     let mut results: Vec<_> = findings.map(|finding| result(finding, None)).collect();
     for (name, group) in &cluster.regions {
         let findings = match group {
-            Ok(group) => check_group(group, policy),
+            Ok(group) => check_raft_group(group, policy),
             Err(failure) => {
                 vec![Finding::bad(QUORUM, failure.message(), "find the cause: holdfast doctor")]
             }
@@ -103,7 +103,7 @@ pub fn version(member: &Member) -> Option<&str> {
     Some(member.node()?.version.as_str())
 }
 
-fn check_group(group: &GroupState, policy: &PreflightPolicy) -> Vec<Finding> {
+fn check_raft_group(group: &GroupState, policy: &PreflightPolicy) -> Vec<Finding> {
     let survey = &group.survey;
     let mut findings = vec![check_quorum(survey), check_agents(survey)];
     if survey.cluster.quorum {
@@ -111,14 +111,14 @@ fn check_group(group: &GroupState, policy: &PreflightPolicy) -> Vec<Finding> {
             check_failure_tolerance(survey),
             check_versions(survey),
             check_backup(group, millis(policy.max_backup_age)),
-            check_none_active(FREEZES, &group.freezes, "wait until it ends, or ask whoever set it"),
-            check_none_active(RUNS, &group.active_runs, "wait until it ends: holdfast plan status"),
+            check_no_blockers(FREEZES, &group.freezes, "wait until it ends, or ask whoever set it"),
+            check_no_blockers(RUNS, &group.active_runs, "wait until it ends: holdfast plan status"),
         ]);
     }
     findings
 }
 
-fn check_none_active(check: &'static str, active: &[String], next: &str) -> Finding {
+fn check_no_blockers(check: &'static str, active: &[String], next: &str) -> Finding {
     if active.is_empty() {
         Finding::ok(check, "none")
     } else {

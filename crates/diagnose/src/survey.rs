@@ -61,7 +61,7 @@ pub fn stopped(node: &pb::Node) -> Option<&str> {
 }
 
 /// Whether an agent has no data, and waits for a join or a restore.
-pub fn awaits_data(response: &pb::GetClusterResponse) -> bool {
+pub fn needs_join_or_restore(response: &pb::GetClusterResponse) -> bool {
     response.node.iter().flat_map(|node| &node.readiness).any(|part| part.name == "data")
 }
 

@@ -132,7 +132,7 @@ impl Run<'_> {
             let guard = renewing_guard();
             let read = live.gone.run_until_cancelled(async {
                 match guard.clone() {
-                    Some(guard) => live.group.read_for_lease(guard).await,
+                    Some(guard) => live.group.read_index_for_writer_lease(guard).await,
                     None => live.group.read_index().await,
                 }
             });

@@ -216,7 +216,7 @@ impl Writers {
 
     /// Reads the authorization through a quorum; `None` if there is none, or no reply in time.
     async fn read(&self, live: &Live, holder: LeaseHolder) -> Option<Arc<Authorization>> {
-        let read = live.gone.run_until_cancelled(live.group.read_for_lease(holder));
+        let read = live.gone.run_until_cancelled(live.group.read_index_for_writer_lease(holder));
         timeout(self.lease(), read).await.ok()??.ok()?;
         live.view().authorizations.get(&self.vault.id).cloned()
     }

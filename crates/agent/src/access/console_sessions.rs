@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use holdfast_api::LocalApi;
-use holdfast_console::{Session, SessionHost};
+use holdfast_console::{Session, SessionBackend};
 use holdfast_seal::{KEY_LENGTH, SealingKeys};
 use holdfast_state::Actor;
 use holdfast_types::Timestamp;
@@ -39,16 +39,16 @@ impl ConsoleSessions {
     }
 }
 
-impl SessionHost for ConsoleSessions {
+impl SessionBackend for ConsoleSessions {
     fn now(&self) -> Timestamp {
         self.single_sign_on.group.time()
     }
 
-    fn act_as(&self, user: &Actor) -> Result<MetadataMap, String> {
+    fn impersonation_metadata(&self, user: &Actor) -> Result<MetadataMap, String> {
         Ok(LocalApi::acting_as(&self.single_sign_on.actor(user)?))
     }
 
-    fn bound_groups(&self, user: &Actor) -> Vec<String> {
+    fn groups_with_role_bindings(&self, user: &Actor) -> Vec<String> {
         self.single_sign_on.group.view().borrow().rights.with_bound_groups(user).groups
     }
 
@@ -70,7 +70,8 @@ impl SessionHost for ConsoleSessions {
                 }),
                 ..Default::default()
             });
-            *request.metadata_mut() = self.act_as(&session.user()).map_err(Status::unavailable)?;
+            *request.metadata_mut() =
+                self.impersonation_metadata(&session.user()).map_err(Status::unavailable)?;
             CredentialServiceClient::new(self.api.channel()).revoke_api_token(request).await?;
             Ok(())
         })

@@ -105,7 +105,7 @@ impl BackupRestorer {
         };
         let at = place.at;
         let index = place.index;
-        let logic_version = self.group.version_to_restore();
+        let logic_version = self.group.max_restorable_logic_version();
         let order = RestoreOrder { actor, at, index, logic_version, pause, audit_after, backup };
         let head = state.audit;
         let (state, added) = at_length(|| State::from_backup(state, &members, &order));
@@ -146,7 +146,7 @@ impl BackupRestorer {
             AuditLog::open(&folder.join("audit"), &config).map_err(not_stored)
         });
         let (log, _) = log?;
-        log.set_logic_version(self.group.version_to_restore());
+        log.set_logic_version(self.group.max_restorable_logic_version());
         if after != Head::EMPTY {
             log.set_head(after, 0).await.map_err(|halted| not_stored(halted.reason))?;
             log.rebase(after).await.map_err(|halted| not_stored(halted.reason))?;

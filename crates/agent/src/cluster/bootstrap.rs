@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use holdfast_api::node::EMPTY_AGENT_ADVICE;
-use holdfast_consensus::{Bootstrap, Group, Member};
+use holdfast_consensus::{BootstrapMode, Group, Member};
 use holdfast_host::bootstrap::PERMIT_FILE;
 use tokio::time::sleep;
 
@@ -29,9 +29,9 @@ struct ClusterFounder {
 
 /// Starts the task `form` on the first voter of `cluster.members`.
 pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
-    let needs_permit = bootstrap_mode(config) == Bootstrap::OnRequest;
+    let needs_permit = bootstrap_mode(config) == BootstrapMode::OnRequest;
     let permit = needs_permit.then(|| config.node.data_dir.join(PERMIT_FILE));
-    if agent.group.awaits_data() && permit.as_ref().is_none_or(|file| !file.exists()) {
+    if agent.group.needs_join_or_restore() && permit.as_ref().is_none_or(|file| !file.exists()) {
         tracing::warn!("this agent has no cluster data and waits: {EMPTY_AGENT_ADVICE}");
     }
     let voters = config.cluster.members.iter().filter(|member| member.votes);
@@ -45,12 +45,12 @@ pub(crate) fn begin(agent: &AgentContext, config: &AgentConfig) {
 
 /// The readiness check that fails while the agent waits for its data, or has founded a second cluster.
 pub(crate) fn readiness(group: &Group) -> Option<HealthPart> {
-    if group.has_rival_cluster() {
+    if group.has_conflicting_cluster() {
         let detail = "two clusters have the same name: this agent runs one, and is a member of \
             the other with its previous data directory";
         return Some(HealthPart { part: "cluster", ready: false, detail: detail.to_owned() });
     }
-    group.awaits_data().then(|| HealthPart {
+    group.needs_join_or_restore().then(|| HealthPart {
         part: "data",
         ready: false,
         detail: format!("this agent has no cluster data: {EMPTY_AGENT_ADVICE}"),

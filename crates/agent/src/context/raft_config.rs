@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use holdfast_consensus::{Bootstrap, GroupConfig, ListenAddresses, Member, Storage, Timings};
+use holdfast_consensus::{BootstrapMode, GroupConfig, ListenAddresses, Member, Storage, Timings};
 
 use crate::config::{AgentConfig, InitialMember};
 
@@ -28,15 +28,15 @@ pub(crate) fn listens(config: &AgentConfig) -> Option<ListenAddresses> {
 }
 
 /// How the agent gets its first state.
-pub(crate) fn bootstrap_mode(config: &AgentConfig) -> Bootstrap {
+pub(crate) fn bootstrap_mode(config: &AgentConfig) -> BootstrapMode {
     if config.founding.is_some() {
-        Bootstrap::Static
+        BootstrapMode::Static
     } else if config.from_init && config.cluster.members.len() <= 1 {
-        Bootstrap::OnRequest
+        BootstrapMode::OnRequest
     } else if config.cluster.begins_with(config.node.id) {
-        Bootstrap::Static
+        BootstrapMode::Static
     } else {
-        Bootstrap::Join
+        BootstrapMode::Join
     }
 }
 

@@ -98,7 +98,7 @@ impl LeaseRenewer {
     /// Renews the lease once; `None` if no quorum confirms that this agent is a current member.
     async fn read(&self) -> Option<()> {
         let sent = self.clock.uptime()?;
-        self.group.read_for_lease(LeaseHolder::Agent(self.me)).await.ok()?;
+        self.group.read_index_for_writer_lease(LeaseHolder::Agent(self.me)).await.ok()?;
         let view = self.group.view().borrow().clone();
         let renew = || self.publisher.renew_lease(Position::of(&view.answers), sent, &self.clock);
         view.members.contains(&self.me).then(renew)
@@ -137,7 +137,9 @@ impl LeaseRenewer {
                 next = Some(Instant::now() + RETRY);
             }
             if leads && watch.needs_renewal_ages() {
-                if let Some(ages) = self.group.renewal_ages(PATIENCE + self.group.leeway()).await {
+                if let Some(ages) =
+                    self.group.lease_renewal_ages(PATIENCE + self.group.leeway()).await
+                {
                     watch.apply_renewal_ages(&ages, begun.elapsed());
                     continue;
                 }

@@ -135,7 +135,7 @@ async fn serve(
     };
     let leases = answers.clone();
     let source = Source::new(answers.decisions(), move |decision| leases.holds_lease(decision))
-        .with_stale_groups(move || answers.stale_groups());
+        .with_stale_group_lookup(move || answers.stale_groups());
     if let Some((listener, haproxy)) = listeners.haproxy.zip(config.haproxy) {
         let check = AgentCheck::new(source.clone(), haproxy.tokens, haproxy.overlap);
         tokio::spawn(serve_agent_checks(limited(listener)?, Arc::new(check)));

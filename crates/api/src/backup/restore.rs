@@ -45,7 +45,7 @@ fn unfit(reason: &'static str, problem: String, next_step: &str) -> Refusal {
 impl Restores {
     /// Confirms with a quorum that the state is current, unless there is no group yet.
     async fn current_index(&self, within: Duration) -> Result<u64, Refusal> {
-        if self.0.deps.agreement.restores_alone() {
+        if self.0.deps.agreement.can_restore_without_quorum() {
             return Ok(0);
         }
         Ok(self.0.read(within).await?.answers.index)
@@ -94,7 +94,7 @@ impl Restores {
         let state =
             state.map_err(|error| newer(format!("the backup's state cannot be read: {error}")))?;
         let (view, needed) = (self.0.latest(), state.logic_version.max(BACKUP_RESTORE));
-        let in_force = match self.0.deps.agreement.restores_alone() {
+        let in_force = match self.0.deps.agreement.can_restore_without_quorum() {
             true => State::LOGIC_VERSION,
             false => view.answers.logic_version,
         };

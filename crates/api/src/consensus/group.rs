@@ -59,12 +59,12 @@ impl Consensus for Group {
         read_with_timeout(self, within, Self::read_index(self)).await
     }
 
-    async fn read_for_lease(
+    async fn read_index_for_writer_lease(
         &self,
         holder: LeaseHolder,
         within: Duration,
     ) -> Result<u64, AgreementError> {
-        read_with_timeout(self, within, Self::read_for_lease(self, holder)).await
+        read_with_timeout(self, within, Self::read_index_for_writer_lease(self, holder)).await
     }
 
     fn view(&self) -> watch::Receiver<Arc<View>> {
@@ -75,12 +75,12 @@ impl Consensus for Group {
         Self::is_empty(self)
     }
 
-    fn awaits_data(&self) -> bool {
-        Self::awaits_data(self)
+    fn needs_join_or_restore(&self) -> bool {
+        Self::needs_join_or_restore(self)
     }
 
-    fn restores_alone(&self) -> bool {
-        Self::restores_alone(self)
+    fn can_restore_without_quorum(&self) -> bool {
+        Self::can_restore_without_quorum(self)
     }
 
     fn served(&self) -> Arc<View> {
@@ -94,8 +94,8 @@ impl Consensus for Group {
         Self::time(self)
     }
 
-    fn contact(&self) -> QuorumContact {
-        Self::contact(self)
+    fn quorum_contact(&self) -> QuorumContact {
+        Self::quorum_contact(self)
     }
 
     fn leeway(&self) -> Duration {
@@ -147,8 +147,8 @@ impl Consensus for Group {
         Self::check_service(self, service, if_revision)
     }
 
-    fn fork(&self) -> Option<holdfast_state::Fork> {
-        Some(Self::fork(self))
+    fn fork_state(&self) -> Option<holdfast_state::Fork> {
+        Some(Self::fork_state(self))
     }
 
     fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {

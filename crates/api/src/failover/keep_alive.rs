@@ -42,7 +42,7 @@ pub(super) async fn keep_alive(
     let id = service_id(&call.body.service)?;
     let endpoint: EndpointName = named("endpoint", &call.body.endpoint)?;
     // During an election, the heartbeat waits for the next leader.
-    if context.deps.agreement.contact() == QuorumContact::Lost {
+    if context.deps.agreement.quorum_contact() == QuorumContact::Lost {
         return Err(cut_off("the agent cannot reach a quorum").into());
     }
     let mut view = context.latest();

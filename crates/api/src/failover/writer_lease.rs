@@ -85,7 +85,7 @@ impl LeaseRequester {
     /// Reads through a quorum, and has the leader record that as this endpoint's renewal.
     async fn renew(&self, context: &Context, within: Duration) -> Result<Arc<View>, Refusal> {
         let holder = LeaseHolder::Guard(self.service.clone(), self.endpoint.clone());
-        let read = context.deps.agreement.read_for_lease(holder, within).await;
+        let read = context.deps.agreement.read_index_for_writer_lease(holder, within).await;
         read.map_err(|error| context.unavailable(error))?;
         Ok(context.latest())
     }

@@ -118,7 +118,7 @@ impl Sessions {
         if self.open.len() >= MAX_SESSIONS {
             self.evict_one_session();
         }
-        let state = Box::new(group.fork()?.into_state());
+        let state = Box::new(group.fork_state()?.into_state());
         Some(Session {
             id,
             actor: actor.clone(),

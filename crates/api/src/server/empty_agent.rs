@@ -82,7 +82,7 @@ where
     }
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
-        if self.group.awaits_data() && needs_cluster_data(&request) {
+        if self.group.needs_join_or_restore() && needs_cluster_data(&request) {
             return Either::Right(Box::pin(ready(Ok(Status::from(no_data_refusal()).into_http()))));
         }
         Either::Left(self.inner.call(request))

@@ -44,13 +44,13 @@ pub(crate) async fn confirm(
 
 /// Marks a response if the agent's state is stale.
 pub(crate) fn mark(group: &dyn Consensus, headers: &mut HeaderMap) {
-    if group.contact() != QuorumContact::Recent {
+    if group.quorum_contact() != QuorumContact::Recent {
         headers.insert(STALE_METADATA, HeaderValue::from_static("true"));
     }
 }
 
 async fn await_quorum_loss(group: &dyn Consensus) {
-    while group.contact() != QuorumContact::Lost {
+    while group.quorum_contact() != QuorumContact::Lost {
         tokio::time::sleep(CHECK_EVERY).await;
     }
 }
@@ -140,7 +140,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let must_end = is_watch_requiring_quorum(&request);
-        if must_end && self.group.contact() == QuorumContact::Lost {
+        if must_end && self.group.quorum_contact() == QuorumContact::Lost {
             return Box::pin(ready(Ok(watch_ended_status().into_http())));
         }
         let group = Arc::clone(&self.group);

@@ -222,7 +222,7 @@ impl Consensus for Replica {
         NOW.max(self.view.borrow().answers.at)
     }
 
-    async fn read_for_lease(
+    async fn read_index_for_writer_lease(
         &self,
         holder: LeaseHolder,
         within: Duration,
@@ -231,12 +231,12 @@ impl Consensus for Replica {
         self.read_index(within).await
     }
 
-    fn contact(&self) -> QuorumContact {
+    fn quorum_contact(&self) -> QuorumContact {
         *self.contact.borrow()
     }
 
     async fn read_index(&self, _: Duration) -> Result<u64, AgreementError> {
-        if self.contact() == QuorumContact::Lost {
+        if self.quorum_contact() == QuorumContact::Lost {
             std::future::pending::<()>().await;
         }
         self.check()?;
@@ -302,7 +302,7 @@ impl Consensus for Replica {
         self.state.lock().expect("not poisoned").check_service(service, if_revision)
     }
 
-    fn fork(&self) -> Option<holdfast_state::Fork> {
+    fn fork_state(&self) -> Option<holdfast_state::Fork> {
         Some(self.state.lock().expect("not poisoned").fork())
     }
 

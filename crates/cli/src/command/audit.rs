@@ -14,7 +14,7 @@ mod votes;
 
 use std::path::{Path, PathBuf};
 
-pub(crate) use holdfast_client::reads::{list_records as list, verify_log as verify_of};
+pub(crate) use holdfast_client::reads::{list_records as list, verify_audit_log as verify_of};
 use holdfast_wire::pb::v1 as pb;
 use tokio_stream::StreamExt as _;
 

@@ -14,7 +14,7 @@ use holdfast_types::{DnsName, RegionName, ResourceName};
 use holdfast_wire::pb::v1 as pb;
 
 pub(crate) use self::groups::check_may_leave;
-pub(crate) use self::host_changes::{await_host_placement, host_change_warnings};
+pub(crate) use self::host_changes::{await_host_in_region_group, host_change_warnings};
 use super::recovery::plan::{StartArgs, evacuate};
 use crate::session::{Outcome, Session};
 

@@ -13,14 +13,14 @@ const PROGRAM: &str = "holdfast ";
 const HISTORY_COMMANDS: [&str; 3] = ["diff", "history", "rollback"];
 
 /// Adds `--in` to advice, according to the group that answered.
-pub(crate) trait GroupFlagHint {
+pub(crate) trait RegionGroupAdvice {
     /// Advice whose commands reach the group that answered.
     fn aim(&self, advice: &str) -> String;
     /// A failure whose next step minds the groups.
     fn advise(&self, command: &str, failure: Failure) -> Failure;
 }
 
-impl GroupFlagHint for GroupHints {
+impl RegionGroupAdvice for GroupHints {
     fn aim(&self, advice: &str) -> String {
         let mut pieces = advice.split(PROGRAM);
         let mut text = pieces.next().unwrap_or_default().to_owned();
@@ -44,7 +44,8 @@ impl GroupFlagHint for GroupHints {
         }
         let may_be_deleted = failure.is_about_absence() && HISTORY_COMMANDS.contains(&command);
         let next = failure.next_step().map(|next| self.aim(next));
-        match (self.unasked().filter(|_| may_be_deleted && !failure.suggests_group()), next) {
+        match (self.unasked().filter(|_| may_be_deleted && !failure.has_region_group_hint()), next)
+        {
             (Some(others), _) => failure
                 .also(format!("if it was deleted in a region group ({others}), add --in GROUP")),
             (None, Some(next)) => failure.instead(next),

@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::{AsOf, Block, Output, Page, Table};
 use crate::failure::Failure;
-use crate::groups::{GroupFlagHint as _, GroupHints};
+use crate::groups::{GroupHints, RegionGroupAdvice as _};
 
 /// Pages that wait until it is known whether other groups add to them.
 pub(super) type Held = Arc<Mutex<Vec<Page>>>;

@@ -73,7 +73,7 @@ impl Config {
         Ok(Connection { members, security, group: None })
     }
 
-    pub(super) fn store(&self) -> Store {
+    pub(super) fn state_store(&self) -> Store {
         let ContextTls { ca, cert, .. } = &self.context.tls;
         cert.as_deref().or(ca.as_deref()).map(Store::beside).unwrap_or_default()
     }
@@ -134,7 +134,7 @@ impl TokenSource for ApiToken {
         Box::pin(async { Ok(false) })
     }
 
-    fn key_wait_failed_flag(&self) -> &AtomicBool {
+    fn signing_key_timeout_flag(&self) -> &AtomicBool {
         &self.has_waited
     }
 }

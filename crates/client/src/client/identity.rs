@@ -70,12 +70,12 @@ impl Client {
         loop {
             self.refresh_login().await?;
             let answer = self.try_each_agent(what, attempt, was_open).await;
-            bearer.key_wait_failed_flag().fetch_and(answer.is_err(), Relaxed);
+            bearer.signing_key_timeout_flag().fetch_and(answer.is_err(), Relaxed);
             let certain = answer.as_ref().err().filter(|failure| !failure.is_open());
             match certain.and_then(Failure::reason) {
                 Some(KEYS_MISSING) if self.remaining() > KEYS_PAUSE => {
-                    if pauses == MAX_PAUSES || bearer.key_wait_failed_flag().load(Relaxed) {
-                        bearer.key_wait_failed_flag().store(true, Relaxed);
+                    if pauses == MAX_PAUSES || bearer.signing_key_timeout_flag().load(Relaxed) {
+                        bearer.signing_key_timeout_flag().store(true, Relaxed);
                         return answer;
                     }
                     pauses += 1;

@@ -145,7 +145,7 @@ impl Client {
         if !failure.is_about_absence() || others.is_empty() || has_looked {
             return failure;
         }
-        failure.suggest_groups(&others.join(", "))
+        failure.with_region_group_hint(&others.join(", "))
     }
 
     pub(super) fn address(&self, metadata: &mut MetadataMap) {

@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1::GetClusterResponse as Report;
 use serde::{Deserialize, Serialize};
 use tonic::Status;
 
-use super::{INTERVAL, Round, Settings};
+use super::{INTERVAL, RefreshRound, Settings};
 use crate::connection::{Connection, MAX_MEMBERS};
 use crate::failure::Failure;
 use crate::roster::{Roster, SharedRoster};
@@ -65,7 +65,7 @@ impl StoredDiscovery {
     ///
     /// Returns `false` if a member that it omits still has a quorum: the report is then from a second
     /// cluster of the same name.
-    fn adopt_report(
+    fn update_members_from_report(
         &mut self,
         configured: &[String],
         report: &Report,
@@ -93,7 +93,7 @@ impl StoredDiscovery {
             .filter(|one| !listed.contains(one) && !responds(one))
             .cloned()
             .collect();
-        self.roster.set_discovered(discovered);
+        self.roster.set_discovered_members(discovered);
         self.roster.demoted = demoted;
         if self.listed != listed || self.position.0 != report.generation {
             self.listed = listed;
@@ -119,14 +119,14 @@ fn ca_fingerprints(connection: &Connection) -> Vec<String> {
 }
 
 /// Follows the membership for one configuration.
-pub(super) struct Discovery {
+pub(super) struct MemberDiscovery {
     known: StoredDiscovery,
     roster: Arc<SharedRoster>,
     store: Store,
     name: String,
 }
 
-impl Discovery {
+impl MemberDiscovery {
     /// Puts the remembered members into the roster. A damaged document counts as none.
     pub(super) fn load(
         connection: &Connection,
@@ -159,7 +159,7 @@ impl Discovery {
     }
 
     /// Errors: no agent has a current list of members.
-    pub(super) async fn refresh(&mut self, round: &Round) -> Result<(), Failure> {
+    pub(super) async fn refresh(&mut self, round: &RefreshRound) -> Result<(), Failure> {
         let client = round.client.apart();
         let asked = client.call_idempotent("list the members", async |channel| {
             let response = client.describe(channel).await?;
@@ -180,7 +180,7 @@ impl Discovery {
         {
             return Ok(());
         }
-        round.signal_change();
+        round.report_change_found();
         let limit = if round.is_first {
             client.within(FIRST_PROBE_TIMEOUT)
         } else {
@@ -190,7 +190,11 @@ impl Discovery {
             join_all(addresses_to_verify.into_iter().map(|address| probe(&client, address, limit)))
                 .await;
         let before = self.known.clone();
-        if !self.known.adopt_report(configured, &report, &probes.into_iter().flatten().collect()) {
+        if !self.known.update_members_from_report(
+            configured,
+            &report,
+            &probes.into_iter().flatten().collect(),
+        ) {
             client.pass_over();
             return Ok(());
         }
@@ -240,7 +244,8 @@ mod tests {
         asked.retain(|one| words(reachable).contains(one));
         let probes = asked.into_iter().map(|one| (one, report.clone())).collect();
         assert!(
-            known.is_report_current(report) && known.adopt_report(&configured, report, &probes)
+            known.is_report_current(report)
+                && known.update_members_from_report(&configured, report, &probes)
         );
         known.roster.addresses(&configured).join(" ")
     }
@@ -278,7 +283,7 @@ mod tests {
         }
         let probes = BTreeMap::from([("b".to_owned(), ours)]);
         assert!(
-            !known.adopt_report(&words("a"), &report(99, "a x"), &probes),
+            !known.update_members_from_report(&words("a"), &report(99, "a x"), &probes),
             "b still has a quorum"
         );
         assert_eq!(known.roster.discovered, ["b", "c"]);
@@ -297,11 +302,11 @@ mod tests {
             store: Store::default(),
             report: |_| (),
         };
-        let mut first = Discovery::load(&connection, &settings, Arc::default());
+        let mut first = MemberDiscovery::load(&connection, &settings, Arc::default());
         learn(&mut first.known, "127.0.0.1:1", &report(1, "127.0.0.1:2"), "127.0.0.1:2");
         settings.store.write(&first.name, &serde_json::to_string(&first.known).unwrap());
 
-        let second = Discovery::load(&connection, &settings, Arc::default());
+        let second = MemberDiscovery::load(&connection, &settings, Arc::default());
         assert_eq!(
             second.roster.lock().addresses(&connection.members),
             ["127.0.0.1:2", "127.0.0.1:1"]

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::confirmation::confirm;
-use super::{INTERVAL, Round, Settings};
+use super::{INTERVAL, RefreshRound, Settings};
 use crate::certificate_reload::{Part, ReloadingCertificate};
 use crate::failure::Failure;
 use crate::stubs::credentials;
@@ -24,7 +24,7 @@ use crate::{Client, should_try_next_member, value_of};
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 
 /// Keeps one set of certificate files current.
-pub(super) struct Renewal {
+pub(super) struct CertificateRenewer {
     files: Arc<ReloadingCertificate>,
     report: fn(&str),
     discovers: bool,
@@ -37,12 +37,12 @@ pub(super) struct Renewal {
 
 /// The CAs that an agent trusts, and the one that signed its certificate.
 #[derive(Default)]
-struct Offer {
+struct OfferedAuthorities {
     authorities: Vec<CertificateFacts>,
     signer: Option<CertificateFacts>,
 }
 
-impl Renewal {
+impl CertificateRenewer {
     pub(super) fn new(files: Arc<ReloadingCertificate>, settings: &Settings) -> Self {
         let serial = files.material().certificate().serial.clone();
         Self {
@@ -57,7 +57,7 @@ impl Renewal {
     }
 
     /// Takes the steps that are due, and reports each new certificate and problem once.
-    pub(super) async fn refresh(&mut self, round: &Round) {
+    pub(super) async fn refresh(&mut self, round: &RefreshRound) {
         if round.is_first && !self.files.material().certificate().is_renewable_by_client() {
             return;
         }
@@ -82,19 +82,19 @@ impl Renewal {
         }
     }
 
-    async fn update(&mut self, round: &Round) -> Result<(), Failure> {
+    async fn update(&mut self, round: &RefreshRound) -> Result<(), Failure> {
         if !round.is_first {
             self.files.reload().map_err(|error| Failure::error(error.to_string()))?;
         }
         // A rejected CA must not keep the certificate from being renewed.
-        let offer = self.update_authorities(round).await;
+        let offer = self.update_trusted_cas(round).await;
         self.renew_if_due(round, offer.as_ref().ok().and_then(|it| it.signer.as_ref())).await?;
         check_new_cas_endorsed(&self.files.material(), &offer?.authorities)
     }
 
     async fn renew_if_due(
         &mut self,
-        round: &Round,
+        round: &RefreshRound,
         agents_signer: Option<&CertificateFacts>,
     ) -> Result<(), Failure> {
         let material = self.files.material();
@@ -106,7 +106,7 @@ impl Renewal {
         if !is_due || is_paused || !material.certificate().is_renewable_by_client() {
             return Ok(());
         }
-        round.signal_change();
+        round.report_change_found();
         let renewed = request_certificate(&round.client.apart(), &material).await;
         let stored = renewed.and_then(|pem| self.files.replace(&material, Part::Certificate, &pem));
         if stored.is_err() {
@@ -117,19 +117,22 @@ impl Renewal {
     }
 
     /// Follows an agent's CAs, and returns them.
-    async fn update_authorities(&self, round: &Round) -> Result<Offer, Failure> {
+    async fn update_trusted_cas(
+        &self,
+        round: &RefreshRound,
+    ) -> Result<OfferedAuthorities, Failure> {
         let client = round.client.apart();
         let material = self.files.material();
         let asked = value_of(client.call_idempotent("list the CAs", async |channel| {
             credentials(channel).renew_certificate(request(&client, &material, true)).await
         }));
         // Older agents refuse this, and the program itself reports an outage.
-        let Ok(response) = asked.await else { return Ok(Offer::default()) };
+        let Ok(response) = asked.await else { return Ok(OfferedAuthorities::default()) };
         let offered = CertificateFacts::all_in(response.authorities.as_bytes(), "the response");
         let offered = offered.unwrap_or_default();
         let bundle = next_trust_bundle(&material, &offered);
         if bundle != material.authorities() && !self.files.is_in_ca_directory() {
-            round.signal_change();
+            round.report_change_found();
             let new =
                 Vec::from_iter(bundle.iter().filter(|one| !material.authorities().contains(one)));
             if !new.is_empty() {
@@ -142,7 +145,7 @@ impl Renewal {
         }
         let signer =
             offered.iter().find(|one| one.fingerprint.to_string() == response.signer).cloned();
-        Ok(Offer { authorities: offered, signer })
+        Ok(OfferedAuthorities { authorities: offered, signer })
     }
 }
 

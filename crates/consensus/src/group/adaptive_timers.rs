@@ -98,7 +98,7 @@ pub(super) struct SchedulingStalls(Mutex<VecDeque<Duration>>);
 
 impl SchedulingStalls {
     /// Sleeps until the deadline, and records how late the task woke up.
-    async fn sleep_until(&self, deadline: Instant) {
+    async fn sleep_and_record_stall(&self, deadline: Instant) {
         // A round that waited for an unreachable member ends late without any stall.
         let due = deadline.max(Instant::now());
         sleep_until(deadline).await;
@@ -168,7 +168,7 @@ fn better(
 }
 
 /// Returns the longest time that this task waited to be scheduled, over the length of a burst.
-async fn longest_stall() -> Duration {
+async fn measure_longest_stall() -> Duration {
     let end = Instant::now() + BURST_EVERY * (BURST - 1);
     let mut longest = Duration::ZERO;
     while Instant::now() < end {
@@ -276,7 +276,7 @@ impl Group {
                     self.change_pace(step).await;
                 }
             }
-            self.0.stalls.sleep_until(next).await;
+            self.0.stalls.sleep_and_record_stall(next).await;
         }
     }
 
@@ -310,7 +310,7 @@ impl Group {
         };
         let slow: Vec<&MemberStatus> = others.iter().filter(is_slow).collect();
         let bursts: Vec<_> = slow.iter().copied().map(|member| self.burst(member)).collect();
-        let (answered, stall) = tokio::join!(join_all(bursts), longest_stall());
+        let (answered, stall) = tokio::join!(join_all(bursts), measure_longest_stall());
         answered.contains(&true)
             && self.better_heartbeat(others) == Some(step)
             && !self.is_tolerable_stall(&slow, stall).await

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_state::cluster::membership::Membership;
 
 use super::Group;
-use crate::config::Bootstrap;
+use crate::config::BootstrapMode;
 use crate::log_store::LogStore;
 
 /// How long a message of another cluster of the same name is reported.
@@ -14,7 +14,7 @@ pub(super) const RIVAL_CLUSTER_RETENTION: Duration = Duration::from_secs(30);
 
 impl Group {
     /// Returns `true` if another cluster of the same name counts this agent as its member.
-    pub fn has_rival_cluster(&self) -> bool {
+    pub fn has_conflicting_cluster(&self) -> bool {
         self.0.rival.lately()
     }
 
@@ -22,10 +22,10 @@ impl Group {
     ///
     /// The only member of a static list cannot tell a lost disk from its first start, and founds a
     /// cluster. That one stops here, unless it has something to serve by now.
-    pub(super) fn record_rival_cluster(&self, repair: &str) {
+    pub(super) fn record_conflicting_cluster(&self, repair: &str) {
         self.0.rival.now();
         let config = &self.0.config;
-        let founds_unasked = config.bootstrap == Bootstrap::Static && config.founding.is_none();
+        let founds_unasked = config.bootstrap == BootstrapMode::Static && config.founding.is_none();
         if founds_unasked && self.members_to_restore().is_ok_and(|it| it.members.len() == 1) {
             self.0.is_founded_on_wiped_disk.store(true, Ordering::Relaxed);
             self.halt(&format!("two clusters have the same name, and this one is empty: {repair}"));
@@ -39,22 +39,22 @@ impl Group {
     }
 
     /// Returns `true` if this member lacks the cluster's data, and does not form a group by itself.
-    pub fn awaits_data(&self) -> bool {
+    pub fn needs_join_or_restore(&self) -> bool {
         if self.0.is_founded_on_wiped_disk.load(Ordering::Relaxed) {
             return true;
         }
-        self.0.config.bootstrap != Bootstrap::Static && self.0.log.is_some() && self.is_empty()
+        self.0.config.bootstrap != BootstrapMode::Static && self.0.log.is_some() && self.is_empty()
     }
 
     /// Returns `true` if this member takes a backup without a quorum, as the only voter.
-    pub fn restores_alone(&self) -> bool {
-        self.0.config.bootstrap == Bootstrap::OnRequest && self.awaits_data()
+    pub fn can_restore_without_quorum(&self) -> bool {
+        self.0.config.bootstrap == BootstrapMode::OnRequest && self.needs_join_or_restore()
     }
 
-    /// The membership after a restore, if this member [restores alone](Self::restores_alone).
+    /// The membership after a restore, if this member [restores alone](Self::can_restore_without_quorum).
     pub(super) fn single_voter_membership(&self) -> Option<Membership> {
         let me = &self.0.config.me;
-        self.restores_alone().then(|| Membership {
+        self.can_restore_without_quorum().then(|| Membership {
             members: [(me.id, me.joining(self.0.link.directory))].into(),
             voters: [me.id].into(),
             ..Membership::default()
@@ -84,9 +84,9 @@ mod tests {
             }
             cluster.net.heal();
             tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-            assert!(cluster.group(1).has_rival_cluster());
+            assert!(cluster.group(1).has_conflicting_cluster());
             assert_eq!(cluster.status(1).halted.is_none(), is_used);
-            assert_eq!(cluster.group(1).awaits_data(), !is_used);
+            assert_eq!(cluster.group(1).needs_join_or_restore(), !is_used);
             cluster.declare(cluster.leader_among(&[2, 3]).await, 3).await;
         }
     }

@@ -23,8 +23,8 @@ pub enum QuorumContact {
 
 impl Group {
     /// Returns this agent's contact with a quorum.
-    pub fn contact(&self) -> QuorumContact {
-        contact(&self.0.status.borrow(), self.0.config.timings, self.0.started)
+    pub fn quorum_contact(&self) -> QuorumContact {
+        quorum_contact(&self.0.status.borrow(), self.0.config.timings, self.0.started)
     }
 
     /// Returns how long the state stays current without further contact; zero if it is stale.
@@ -34,7 +34,7 @@ impl Group {
 }
 
 /// Covers the old leader's lease, an election with split votes, and a busy host.
-fn grace_period(timings: Timings) -> Duration {
+fn election_grace_period(timings: Timings) -> Duration {
     Duration::from_secs(3) + 4 * timings.election_max
 }
 
@@ -43,16 +43,16 @@ fn time_until_stale(status: &GroupStatus, timings: Timings) -> Duration {
         return Duration::ZERO;
     }
     if status.quorum_ok {
-        return grace_period(timings);
+        return election_grace_period(timings);
     }
     let silence = status.quorum_until.map_or(Duration::MAX, |at| at.elapsed());
-    grace_period(timings).saturating_sub(silence)
+    election_grace_period(timings).saturating_sub(silence)
 }
 
-fn contact(status: &GroupStatus, timings: Timings, started: Instant) -> QuorumContact {
+fn quorum_contact(status: &GroupStatus, timings: Timings, started: Instant) -> QuorumContact {
     if !time_until_stale(status, timings).is_zero() {
         QuorumContact::Recent
-    } else if started.elapsed() < grace_period(timings) {
+    } else if started.elapsed() < election_grace_period(timings) {
         QuorumContact::Awaited
     } else {
         QuorumContact::Lost
@@ -73,20 +73,23 @@ mod tests {
         advance(Duration::from_secs(60)).await;
         let electing = GroupStatus { quorum_until: Some(Instant::now()), ..GroupStatus::default() };
         advance(Duration::from_secs(8)).await;
-        assert_eq!(contact(&electing, TIMINGS, started), QuorumContact::Recent);
+        assert_eq!(quorum_contact(&electing, TIMINGS, started), QuorumContact::Recent);
         advance(Duration::from_secs(1)).await;
-        assert_eq!(contact(&electing, TIMINGS, started), QuorumContact::Lost);
+        assert_eq!(quorum_contact(&electing, TIMINGS, started), QuorumContact::Lost);
         let following = GroupStatus { quorum_ok: true, ..GroupStatus::default() };
-        assert_eq!(contact(&following, TIMINGS, started), QuorumContact::Recent);
+        assert_eq!(quorum_contact(&following, TIMINGS, started), QuorumContact::Recent);
         let stopped = GroupStatus { role: RaftRole::Stopped, ..following };
-        assert_eq!(contact(&stopped, TIMINGS, started), QuorumContact::Lost);
+        assert_eq!(quorum_contact(&stopped, TIMINGS, started), QuorumContact::Lost);
     }
 
     #[tokio::test(start_paused = true)]
     async fn a_starting_agent_awaits_a_quorum_for_one_grace_period() {
         let started = Instant::now();
-        assert_eq!(contact(&GroupStatus::default(), TIMINGS, started), QuorumContact::Awaited);
-        advance(grace_period(TIMINGS)).await;
-        assert_eq!(contact(&GroupStatus::default(), TIMINGS, started), QuorumContact::Lost);
+        assert_eq!(
+            quorum_contact(&GroupStatus::default(), TIMINGS, started),
+            QuorumContact::Awaited
+        );
+        advance(election_grace_period(TIMINGS)).await;
+        assert_eq!(quorum_contact(&GroupStatus::default(), TIMINGS, started), QuorumContact::Lost);
     }
 }

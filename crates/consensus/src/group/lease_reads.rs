@@ -15,12 +15,12 @@ use crate::codec::{decode, encode};
 use crate::error::ReadError;
 
 /// A [`RenewalLog`] with its clock.
-pub(crate) struct Renewals {
+pub(crate) struct LeaseRenewals {
     started: Instant,
     log: Mutex<RenewalLog>,
 }
 
-impl Renewals {
+impl LeaseRenewals {
     pub(crate) fn new() -> Self {
         Self { started: Instant::now(), log: Mutex::default() }
     }
@@ -36,13 +36,13 @@ impl Group {
     /// As [`Group::read_index`], for a holder that takes a writer lease from the result.
     ///
     /// No other read gives a lease, because the leader would not wait for its end.
-    pub async fn read_for_lease(&self, holder: LeaseHolder) -> Result<u64, ReadError> {
+    pub async fn read_index_for_writer_lease(&self, holder: LeaseHolder) -> Result<u64, ReadError> {
         self.quorum_read(Some(holder)).await
     }
 
     /// Returns the ages of the leases under all grants whose withdrawal was committed before the
     /// call. `None` unless a quorum confirms in time that this agent leads.
-    pub async fn renewal_ages(&self, within: Duration) -> Option<RenewalAges> {
+    pub async fn lease_renewal_ages(&self, within: Duration) -> Option<RenewalAges> {
         let term = self.confirm_leadership(Instant::now() + within).await.ok()?.term;
         Some(self.0.link.renewals.update(|log, now| log.ages(term, now)))
     }
@@ -106,7 +106,13 @@ mod tests {
     }
 
     async fn age(cluster: &Cluster, leader: u64, holder: &LeaseHolder) -> u64 {
-        cluster.group(leader).renewal_ages(SECOND).await.expect("it leads").of(holder).as_secs()
+        cluster
+            .group(leader)
+            .lease_renewal_ages(SECOND)
+            .await
+            .expect("it leads")
+            .of(holder)
+            .as_secs()
     }
 
     #[tokio::test(start_paused = true)]
@@ -117,7 +123,7 @@ mod tests {
             let group = cluster.group(member);
             let agent = LeaseHolder::Agent(AgentId(member));
             for holder in [guard(), agent.clone()] {
-                group.read_for_lease(holder).await.expect("a quorum");
+                group.read_index_for_writer_lease(holder).await.expect("a quorum");
                 sleep(SECOND).await;
             }
             group.read_index().await.expect("a quorum");
@@ -139,7 +145,7 @@ mod tests {
         let leader = cluster.leader().await;
         sleep(2 * SECOND).await;
         cluster.net.delay(SECOND / 100);
-        let read = cluster.group(leader).read_for_lease(guard());
+        let read = cluster.group(leader).read_index_for_writer_lease(guard());
         assert!(timeout(SECOND / 1000, read).await.is_err());
         assert_eq!(age(&cluster, leader, &guard()).await, 0);
     }
@@ -154,6 +160,6 @@ mod tests {
         let successor = cluster.leader_among(&others).await;
         sleep(SECOND).await;
         assert_eq!(age(&cluster, successor, &guard()).await, 1);
-        assert!(cluster.group(deposed).renewal_ages(SECOND).await.is_none());
+        assert!(cluster.group(deposed).lease_renewal_ages(SECOND).await.is_none());
     }
 }

@@ -73,7 +73,7 @@ use crate::types::Types;
 pub use adaptive_timers::GroupPace;
 pub(crate) use clock::Stamper;
 pub use contact::QuorumContact;
-pub(crate) use lease_reads::Renewals;
+pub(crate) use lease_reads::LeaseRenewals;
 pub(crate) use log_repair::perform;
 use propose::Proposer;
 pub use recover::{LogEnd, RecoveryOrder};
@@ -416,8 +416,8 @@ impl Group {
     }
 
     /// Returns a copy of the applied state, on which to validate declarations.
-    pub fn fork(&self) -> holdfast_state::Fork {
-        self.0.machine.fork()
+    pub fn fork_state(&self) -> holdfast_state::Fork {
+        self.0.machine.fork_state()
     }
 
     /// The id of the data directory, by which the other members recognise this agent.

@@ -136,7 +136,7 @@ impl Group {
         let log = log.ok_or_else(|| io::Error::other("another recovery excluded this agent"))?;
         let busy = |_| io::Error::other("a membership change is in progress");
         let _membership = proposer.changing.try_lock().map_err(busy)?;
-        recovery.append_through_running_raft(&proposer.raft, log, generation).await?;
+        recovery.append_entries_while_running(&proposer.raft, log, generation).await?;
         self.0.link.dismissed.forget();
         Ok(())
     }

@@ -65,8 +65,8 @@ impl Group {
     }
 
     /// The logic version that a restored group starts with, and the newest that its backup may have.
-    pub fn version_to_restore(&self) -> u32 {
-        if self.restores_alone() { State::LOGIC_VERSION } else { self.logic_version() }
+    pub fn max_restorable_logic_version(&self) -> u32 {
+        if self.can_restore_without_quorum() { State::LOGIC_VERSION } else { self.logic_version() }
     }
 
     /// Chooses the place at which a backup continues, beyond all that either group has reached.

@@ -192,7 +192,7 @@ impl Group {
             MessageKind::Propose => Box::pin(self.answer_proposal(message.from, &body)).await,
             MessageKind::ReadIndex => Ok(Box::pin(self.answer_read(&body)).await),
             kind if is_raft(kind) => {
-                let _access = self.lock_out_recovery(&message)?;
+                let _access = self.block_forced_recovery(&message)?;
                 let raft = self.ready(&message)?;
                 let call = self.check_directories(&message)?;
                 self.answer_raft(raft, &message, &call).await
@@ -284,7 +284,7 @@ impl Group {
         }
         let meta = codec::decode_meta(&call.meta).map_err(malformed)?;
         let snapshot = RaftSnapshot { meta, snapshot: body };
-        let _access = self.lock_out_recovery(&head)?;
+        let _access = self.block_forced_recovery(&head)?;
         let reply = raft.install_full_snapshot(vote, snapshot).await.map_err(internal)?;
         self.0.heard.now();
         Ok(rpc::encode_vote_only(&reply.vote).into())
@@ -361,7 +361,10 @@ impl Group {
     }
 
     /// Delays a forced recovery until Raft has handled this message, which could overwrite its entries.
-    fn lock_out_recovery(&self, message: &Message) -> Result<RwLockReadGuard<'_, ()>, PeerRefusal> {
+    fn block_forced_recovery(
+        &self,
+        message: &Message,
+    ) -> Result<RwLockReadGuard<'_, ()>, PeerRefusal> {
         let busy = |_| PeerRefusal::new(RefusalReason::Busy, "the Raft group is being recovered");
         let access = self.0.raft_access.try_read().map_err(busy)?;
         self.check_generation(message)?;
@@ -398,7 +401,7 @@ impl Group {
             if self.0.log.as_ref().is_some_and(|log| log.last_index() == 0) {
                 self.0.machine.halt_for_now(text.clone());
             } else {
-                self.record_rival_cluster(&text);
+                self.record_conflicting_cluster(&text);
             }
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }

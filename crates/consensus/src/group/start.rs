@@ -274,7 +274,7 @@ fn link(
         patience: config.timings.election_max,
         leeway: config.timings.leeway(),
         wire: seams.wire.clone(),
-        renewals: super::Renewals::new(),
+        renewals: super::LeaseRenewals::new(),
         gate: CheckQuorum::new(config.me.id.0, config.timings.election_max),
         places: AddressBook::default(),
         tidings: LastContacts::default(),

@@ -52,7 +52,7 @@ pub(super) fn begin(
             while views.changed().await.is_ok() {
                 urgent.mark_unchanged();
                 sender.send_replace(views.borrow_and_update().clone());
-                wait_between_views(&views, &mut urgent).await;
+                throttle_view_updates(&views, &mut urgent).await;
             }
         };
         stop.run_until_cancelled(pass_on).await;
@@ -63,7 +63,10 @@ pub(super) fn begin(
 }
 
 /// Waits until the next view may pass.
-async fn wait_between_views(views: &watch::Receiver<Arc<View>>, urgent: &mut watch::Receiver<()>) {
+async fn throttle_view_updates(
+    views: &watch::Receiver<Arc<View>>,
+    urgent: &mut watch::Receiver<()>,
+) {
     tokio::time::sleep(PAUSE).await;
     if views.has_changed().unwrap_or(false) {
         let _ended = tokio::time::timeout(REGISTRATION_PAUSE - PAUSE, urgent.changed()).await;

@@ -40,7 +40,7 @@ use crate::codec::rpc::{self, Answer, Call, IdentifyCall, PromiseRecord};
 use crate::codec::{self, CodecError, encode};
 use crate::config::ListenAddresses;
 use crate::generation::CurrentGeneration;
-use crate::group::{Heard, Renewals, Stamper};
+use crate::group::{Heard, LeaseRenewals, Stamper};
 use crate::promises::{Promise, Promises};
 use crate::types::{LogId, NodeRecord, RaftSnapshot, Types, Vote};
 pub(crate) use address_book::AddressBook;
@@ -89,7 +89,7 @@ pub(crate) struct Link {
     pub(crate) leeway: Duration,
     pub(crate) wire: Arc<dyn Wire>,
     pub(crate) gate: CheckQuorum,
-    pub(crate) renewals: Renewals,
+    pub(crate) renewals: LeaseRenewals,
     pub(crate) places: AddressBook,
     pub(crate) tidings: LastContacts,
     pub(crate) clocks: Arc<Clocks>,

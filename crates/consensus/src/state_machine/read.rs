@@ -156,7 +156,7 @@ impl StateMachine {
         self.lock().state.snapshot().clone()
     }
 
-    pub(crate) fn fork(&self) -> holdfast_state::Fork {
+    pub(crate) fn fork_state(&self) -> holdfast_state::Fork {
         self.lock().state.fork()
     }
 

@@ -100,7 +100,7 @@ async fn plan(visit: &Visit<'_>) -> Result<Plan, Problem> {
         visit.pulse.cluster.members.iter().map(|member| member.region.clone()).collect();
     let manifest = service.to_manifest(defaults, &regions);
     validate(&manifest)?;
-    let preview = preview_parts(&service, visit.query.or("check", DEFAULT_CHECK));
+    let preview = render_service_preview(&service, visit.query.or("check", DEFAULT_CHECK));
     let plan = create::plan(visit, manifest.clone(), preview, manifest)
         .await
         .map_err(reword_advice_for_form)?;
@@ -127,7 +127,7 @@ fn validate(manifest: &str) -> Result<(), Problem> {
     }
 }
 
-fn preview_parts(service: &NewService, check: &str) -> Vec<Part> {
+fn render_service_preview(service: &NewService, check: &str) -> Vec<Part> {
     let external = if service.external { "not served by Holdfast's DNS" } else { "" };
     let mut facts = vec![
         ("Service", Cell::new(&service.id)),

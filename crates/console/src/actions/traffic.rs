@@ -128,7 +128,7 @@ async fn plan(
             rpc!(api, overrides.move_traffic(request)).await?;
         }
         if let Some(pool) = writer {
-            await_writer(&api, &id, &pool).await?;
+            await_writer_switchover(&api, &id, &pool).await?;
         }
         Ok(None)
     };
@@ -175,7 +175,11 @@ async fn writer(api: &Api, id: &ServiceId) -> Result<pb::WriterStatus, Problem> 
 }
 
 /// Waits until the pool's endpoint accepts writes.
-async fn await_writer(api: &Api, id: &ServiceId, pool: &PoolName) -> Result<(), Problem> {
+async fn await_writer_switchover(
+    api: &Api,
+    id: &ServiceId,
+    pool: &PoolName,
+) -> Result<(), Problem> {
     let deadline = tokio::time::Instant::now() + SWITCHOVER_WAIT;
     while tokio::time::Instant::now() < deadline {
         match writer(api, id).await {

@@ -14,7 +14,7 @@ use super::alerts::labels;
 use super::{Action, Plan, create, duration, lasting, reason, request_id};
 use crate::api::{Problem, rpc};
 use crate::command::CommandLine;
-use crate::pages::{describe_effects, window_coverage};
+use crate::pages::{describe_effects, render_maintenance_coverage};
 use crate::query::{Query, split_matchers};
 use crate::view::{Cell, Field, Part, time};
 use crate::visit::Visit;
@@ -148,7 +148,7 @@ async fn plan(visit: &Visit<'_>, name: &str, window: Maintenance) -> Result<Plan
     let effects = describe_effects(&window.effects);
     let basis = format!("{} {effects} {start:?} {}", window.matchers.join("; "), window.duration);
     let mut preview = vec![Part::facts([("When", when), ("Effect", Cell::new(effects))])];
-    preview.extend(window_coverage(visit, &window).await?);
+    preview.extend(render_maintenance_coverage(visit, &window).await?);
     let manifest = json!({
         "apiVersion": "holdfast/v1",
         "kind": ResourceKind::Maintenance.label(),

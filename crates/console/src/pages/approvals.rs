@@ -131,11 +131,11 @@ pub(crate) fn details(visit: &Visit<'_>, entry: &pb::ApprovalEntry) -> Vec<Part>
         ("Policy", Cell::new(&request.policy)),
     ]);
     let steps = further_steps(&request).map(Part::warning);
-    [facts].into_iter().chain(changed_fields(entry)).chain(steps).collect()
+    [facts].into_iter().chain(render_changed_fields(entry)).chain(steps).collect()
 }
 
 /// Returns every field of a manifest that the request would change.
-fn changed_fields(entry: &pb::ApprovalEntry) -> Option<Part> {
+fn render_changed_fields(entry: &pb::ApprovalEntry) -> Option<Part> {
     let changes = match proposed_changes(entry) {
         Ok(changes) => changes,
         Err(error) => {
@@ -202,10 +202,10 @@ mod tests {
             proposed: with_port(8002),
             ..<_>::default()
         };
-        let Some(Part::Table(grid)) = changed_fields(&entry) else { panic!("no table") };
+        let Some(Part::Table(grid)) = render_changed_fields(&entry) else { panic!("no table") };
         let rows = format!("{:?}", grid.rows);
         assert!([".address", "8001", "8002"].iter().all(|text| rows.contains(text)), "{rows}");
-        assert!(changed_fields(&pb::ApprovalEntry::default()).is_none());
+        assert!(render_changed_fields(&pb::ApprovalEntry::default()).is_none());
     }
 
     #[test]

@@ -171,7 +171,7 @@ async fn newest_records_panel(visit: &Visit<'_>, title: &str, all: &Gathered<Rec
     let mut records: Vec<_> = all.items(|it| &it.records).into_iter().map(|(_, one)| one).collect();
     records.sort_by_key(|record| std::cmp::Reverse(record.at_ms));
     records.truncate(LATEST);
-    let lines = moved_services(visit, &records).await;
+    let lines = fetch_services_with_traffic_changes(visit, &records).await;
     let entries = records.iter().map(|record| entry_with_cause(record, &lines, visit.now_ms));
     panel_with_entries(Panel::new(title).problems(&all.problems), entries.collect())
 }
@@ -184,7 +184,10 @@ fn requested_traffic_change(record: &pb::AuditRecord) -> Option<&pb::SelectionCh
     }
 }
 
-async fn moved_services(visit: &Visit<'_>, records: &[&pb::AuditRecord]) -> Vec<pb::ServiceLine> {
+async fn fetch_services_with_traffic_changes(
+    visit: &Visit<'_>,
+    records: &[&pb::AuditRecord],
+) -> Vec<pb::ServiceLine> {
     let ids: Vec<String> = records
         .iter()
         .filter(|it| requested_traffic_change(it).is_some())

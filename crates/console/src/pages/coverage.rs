@@ -15,7 +15,7 @@ use crate::visit::Visit;
 /// The labels of an endpoint that a search for services does not know.
 const ENDPOINT_ONLY_LABELS: [&str; 2] = ["pool", "endpoint"];
 
-pub(crate) async fn window_coverage(
+pub(crate) async fn render_maintenance_coverage(
     visit: &Visit<'_>,
     window: &Maintenance,
 ) -> Result<Vec<Part>, Problem> {
@@ -42,7 +42,7 @@ pub(crate) async fn window_coverage(
     let mut grid = Grid::new(&["Service", "Endpoints", "Warning"]);
     for data in join_all(reads).await {
         if let Some(cells) =
-            coverage_row(&data?, &matchers, window.effects.contains(&Effect::Drain))
+            covered_service_row(&data?, &matchers, window.effects.contains(&Effect::Drain))
         {
             grid.push(cells);
         }
@@ -60,7 +60,7 @@ pub(crate) async fn window_coverage(
     Ok(parts)
 }
 
-fn coverage_row(data: &ServiceData, matchers: &Matchers, drains: bool) -> Option<[Cell; 3]> {
+fn covered_service_row(data: &ServiceData, matchers: &Matchers, drains: bool) -> Option<[Cell; 3]> {
     let service = &data.now.spec;
     let owner = data.now.line.details.as_ref().map(|details| &details.owner);
     let coverage = WindowCoverage::find(service, owner, matchers)?;

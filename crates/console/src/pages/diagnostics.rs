@@ -43,12 +43,12 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     };
     Ok(screen.with([
         shortened(health, table(&report.health)),
-        coverage_panel(&report, group),
+        coverage_gaps_panel(&report, group),
         shortened(Panel::new("Manifest warnings"), table(&report.lints)).or("No warnings."),
     ]))
 }
 
-fn coverage_panel(report: &Report, group: &str) -> Panel {
+fn coverage_gaps_panel(report: &Report, group: &str) -> Panel {
     let mut grid = Grid::new(&["Service", "Gap"]);
     for (service, finding) in &report.gaps {
         grid.push([Cell::new(service).link(service_link(service)), finding_cell(finding)]);

@@ -31,7 +31,7 @@ use tonic::Code;
 
 pub(crate) use self::alerts::{labels_of, link_to as alert_link};
 pub(crate) use self::approvals::details as approval_details;
-pub(crate) use self::coverage::window_coverage;
+pub(crate) use self::coverage::render_maintenance_coverage;
 pub(crate) use self::incidents::{SEVERITIES, link_to as incident_link};
 pub(crate) use self::overrides::pauses;
 pub(crate) use self::plans::{link_to as run_link, preview as run_preview};

@@ -102,7 +102,7 @@ impl ServiceData {
     }
 
     /// Returns the name of the maintenance window that drains an endpoint.
-    fn draining_window(&self, pool: &str, endpoint: &str) -> Option<&str> {
+    fn draining_maintenance_name(&self, pool: &str, endpoint: &str) -> Option<&str> {
         let overrides = self.now.line.summary.iter().flat_map(|summary| &summary.overrides);
         overrides
             .filter(|it| it.state() == pb::OverrideState::Effective)
@@ -121,7 +121,10 @@ impl ServiceData {
     /// Returns `true` if maintenance windows drain all endpoints of a pool.
     pub(super) fn is_in_maintenance(&self, pool: &pb::Pool) -> bool {
         !pool.endpoints.is_empty()
-            && pool.endpoints.iter().all(|it| self.draining_window(&pool.name, &it.name).is_some())
+            && pool
+                .endpoints
+                .iter()
+                .all(|it| self.draining_maintenance_name(&pool.name, &it.name).is_some())
     }
 
     pub(super) fn is_served(&self, endpoint: &str) -> bool {
@@ -199,7 +202,7 @@ fn tools(visit: &Visit<'_>, data: &ServiceData) -> Vec<Link> {
         tools.push(Link::change("Pause", "pause", &[("service", id)]));
     }
     tools.push(Link::change("Silence", "silence", &silence));
-    tools.push(windows::schedule_link(id));
+    tools.push(windows::schedule_maintenance_link(id));
     tools.push(Link::change("Open incident", "open-incident", &[("service", id)]));
     tools.push(Link::new("Incidents", link("incidents", &[("service", id)])));
     tools.extend(data.spec.owner.as_ref().and_then(|it| Link::external("Runbook", &it.runbook)));
@@ -231,7 +234,7 @@ fn endpoints(visit: &Visit<'_>, data: &ServiceData) -> Panel {
         ];
         let sights = regions.iter().map(|region| sight(status, region));
         let cells = cells.into_iter().chain(sights).chain([Cell::new(notes(data, status))]);
-        let in_maintenance = data.draining_window(&pool.name, &endpoint.name).is_some();
+        let in_maintenance = data.draining_maintenance_name(&pool.name, &endpoint.name).is_some();
         let what = format!("endpoint/{}", endpoint.name);
         grid.push(cells).push(drain(data, &what, &endpoint.name, in_maintenance));
     }
@@ -246,7 +249,7 @@ fn traffic_cell(data: &ServiceData, pool: &str, endpoint: &str) -> Cell {
         return Cell::new("serving");
     }
     let drained = Cell::shaded("drained", Shade::Warn);
-    match data.draining_window(pool, endpoint) {
+    match data.draining_maintenance_name(pool, endpoint) {
         Some(window) => drained.detail(format!("by window {window}")),
         None if is_drained(&data.now.line, pool, endpoint) => drained,
         None if data.now.left_by_failover().iter().any(|it| it.name.as_str() == endpoint) => {

@@ -75,7 +75,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     }
     let mut screen = Screen { lead: counted(found.counts), ..Screen::new("Services", "Services") };
     screen.actions.push(add_service_link());
-    screen.actions.extend((total > 0).then(|| windows::schedule_link("")));
+    screen.actions.extend((total > 0).then(|| windows::schedule_maintenance_link("")));
     Ok(screen.with([slos::unread(&unread), panel]))
 }
 

@@ -63,13 +63,15 @@ pub(super) async fn silences(visit: &Visit<'_>) -> Panel {
 pub(super) async fn page(visit: &Visit<'_>) -> Shown {
     let empty = "No maintenance is scheduled. Before planned work, schedule a window to drain \
                  endpoints or mute their alerts.";
-    let screen =
-        Screen { actions: vec![schedule_link("")], ..Screen::new("Maintenance", "Maintenance") };
+    let screen = Screen {
+        actions: vec![schedule_maintenance_link("")],
+        ..Screen::new("Maintenance", "Maintenance")
+    };
     Ok(screen.with([planned(visit).await.or(empty)]))
 }
 
 /// Returns the button that schedules a window, for this service unless it is empty.
-pub(super) fn schedule_link(service: &str) -> Link {
+pub(super) fn schedule_maintenance_link(service: &str) -> Link {
     Link::change("Schedule maintenance", "add-window", &[("service", service)])
 }
 

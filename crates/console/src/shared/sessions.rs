@@ -28,15 +28,15 @@ const PART_BYTES: usize = 3900;
 const GROUP_BYTES: usize = 1024;
 
 /// What sessions need of the cluster. Only [`Self::end`] may need a quorum.
-pub trait SessionHost: Send + Sync {
+pub trait SessionBackend: Send + Sync {
     /// Returns the cluster's time.
     fn now(&self) -> Timestamp;
 
     /// Returns the metadata with which API requests act as a user. Errors: why they cannot.
-    fn act_as(&self, user: &Actor) -> Result<MetadataMap, String>;
+    fn impersonation_metadata(&self, user: &Actor) -> Result<MetadataMap, String>;
 
     /// Returns the groups of a user that a binding names.
-    fn bound_groups(&self, user: &Actor) -> Vec<String>;
+    fn groups_with_role_bindings(&self, user: &Actor) -> Vec<String>;
 
     /// Returns `true` if the user has signed out of this session, or was revoked since its start.
     fn has_ended(&self, session: &Session) -> bool;
@@ -66,7 +66,7 @@ impl Session {
 }
 
 /// Returns the bound groups, and as many of the others as fit.
-fn select_session_groups(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
+fn user_groups_for_cookie(mut bound: Vec<String>, all: &[String]) -> Vec<String> {
     // JSON adds two quotes and a comma.
     let size = |group: &String| group.len() + 3;
     let mut bytes: usize = bound.iter().map(size).sum();
@@ -112,7 +112,8 @@ impl SharedConsole {
     ) -> Result<Vec<String>, OidcError> {
         let user =
             Actor::from_issuer(ActorKind::Person, issuer.name(), &identity.name, &identity.groups);
-        let groups = select_session_groups(self.host.bound_groups(&user), &user.groups);
+        let groups =
+            user_groups_for_cookie(self.host.groups_with_role_bindings(&user), &user.groups);
         let mut groups_note = identity.groups_note.clone();
         if groups.len() < user.groups.len() {
             groups_note.push_str("; sign in again after one of them gets a role binding");

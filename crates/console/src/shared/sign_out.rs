@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use super::sessions::cookie_deletion_headers;
-use super::{Session, SessionHost, SharedConsole, set_cookie_headers};
+use super::{Session, SessionBackend, SharedConsole, set_cookie_headers};
 
 /// The most sign-outs that an agent remembers by itself, and so the most that wait for a quorum.
 const MAX_SIGN_OUTS: usize = 2048;
@@ -60,7 +60,7 @@ impl SharedConsole {
     }
 }
 
-async fn replicate(host: Arc<dyn SessionHost>, signed_out: EndedSessions, session: Session) {
+async fn replicate(host: Arc<dyn SessionBackend>, signed_out: EndedSessions, session: Session) {
     use Code::{Cancelled, DeadlineExceeded, ResourceExhausted, Unavailable, Unknown};
     while signed_out.contains(&session) && host.now() < session.expires_at {
         let Err(status) = host.end(&session).await else { return };

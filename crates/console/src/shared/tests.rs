@@ -18,7 +18,7 @@ use super::*;
 use crate::Agents;
 
 const ORIGIN: &str = "https://console.test";
-/// The status of a request that has passed all guards: `act_as` refuses it.
+/// The status of a request that has passed all guards: `impersonation_metadata` refuses it.
 const ADMITTED: u16 = 503;
 
 struct Nothing;
@@ -36,16 +36,16 @@ struct Cluster {
     ended: Mutex<Vec<Session>>,
 }
 
-impl SessionHost for Cluster {
+impl SessionBackend for Cluster {
     fn now(&self) -> Timestamp {
         Timestamp(0) + self.started.elapsed()
     }
 
-    fn act_as(&self, user: &Actor) -> Result<MetadataMap, String> {
+    fn impersonation_metadata(&self, user: &Actor) -> Result<MetadataMap, String> {
         Err(format!("as {} in {}", user.name, user.groups.join(" ")))
     }
 
-    fn bound_groups(&self, user: &Actor) -> Vec<String> {
+    fn groups_with_role_bindings(&self, user: &Actor) -> Vec<String> {
         user.groups.iter().filter(|group| group.contains("team")).cloned().collect()
     }
 
@@ -83,8 +83,8 @@ fn agent(cluster: &Arc<Cluster>, names: &[Option<&str>]) -> SharedConsole {
         issuers: names.iter().map(issuer).collect(),
         session_lifetime: Duration::from_secs(3600),
     };
-    let pages = Pages::with_shared_keys(Arc::new(Nothing), None, || vec![[1; 32]]);
-    SharedConsole::with_host(config, pages, cluster.clone())
+    let pages = Pages::with_session_keys(Arc::new(Nothing), None, || vec![[1; 32]]);
+    SharedConsole::with_session_backend(config, pages, cluster.clone())
 }
 
 fn console() -> SharedConsole {

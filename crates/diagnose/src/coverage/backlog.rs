@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_types::spec::{Service, Tier};
 use holdfast_types::{ServiceId, Timestamp};
 
-use super::exceptions::Exception;
+use super::exceptions::PolicyException;
 use super::gaps::{AssessedService, Criterion, rank};
 use super::inventory::Inventory;
 use super::waivers::{self, Waiver};
@@ -135,7 +135,7 @@ impl WaiverState {
 pub struct Backlog<'a> {
     pub items: Vec<BacklogItem<'a>>,
     pub waivers: Vec<WaiverEntry<'a>>,
-    pub exceptions: Vec<Exception>,
+    pub exceptions: Vec<PolicyException>,
 }
 
 impl<'a> Backlog<'a> {
@@ -208,7 +208,7 @@ impl<'a> Backlog<'a> {
             }
         }
         register.sort_by_key(|entry| entry.waiver.until);
-        Self { items, waivers: register, exceptions: collect_exceptions(all, inventories) }
+        Self { items, waivers: register, exceptions: collect_policy_exceptions(all, inventories) }
     }
 
     /// Returns the number of findings.
@@ -218,7 +218,10 @@ impl<'a> Backlog<'a> {
 }
 
 /// Returns the waivers of all freezes and of these services' gates, in order of expiry.
-fn collect_exceptions(all: &[AssessedService<'_>], inventories: &[Inventory]) -> Vec<Exception> {
+fn collect_policy_exceptions(
+    all: &[AssessedService<'_>],
+    inventories: &[Inventory],
+) -> Vec<PolicyException> {
     let services: BTreeSet<&ServiceId> = all.iter().map(|assessed| &assessed.service.id).collect();
     let mut listed = Vec::new();
     for exception in inventories.iter().flat_map(|inventory| &inventory.signals.exceptions) {

@@ -15,7 +15,7 @@ use crate::Facts;
 
 /// A waiver of a freeze, or of an SLO's deploy gate.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Exception {
+pub struct PolicyException {
     pub resource: ResourceKey,
     /// The service of the SLO.
     pub service: Option<ServiceId>,
@@ -27,8 +27,8 @@ pub struct Exception {
 }
 
 /// Returns the waivers that a resource declares.
-pub(super) fn declared_exceptions(resource: &Resource, now: Timestamp) -> Vec<Exception> {
-    let exception = |until: Timestamp, approved_by: &str| Exception {
+pub(super) fn declared_exceptions(resource: &Resource, now: Timestamp) -> Vec<PolicyException> {
+    let exception = |until: Timestamp, approved_by: &str| PolicyException {
         resource: resource.key(),
         service: None,
         state: if now < until { WaiverState::Active } else { WaiverState::Expired },
@@ -43,7 +43,7 @@ pub(super) fn declared_exceptions(resource: &Resource, now: Timestamp) -> Vec<Ex
             .map(|waiver| exception(waiver.until.0, &waiver.approved_by))
             .collect(),
         ResourceSpec::Slo(slo) => {
-            let all = slo.waivers.iter().map(|waiver| Exception {
+            let all = slo.waivers.iter().map(|waiver| PolicyException {
                 service: Some(slo.service.clone()),
                 reason: waiver.reason.clone(),
                 ..exception(waiver.until.0, &waiver.approved_by)

@@ -17,7 +17,7 @@ use holdfast_types::{CheckName, ResourceName, ServiceId, Timestamp};
 use holdfast_wire::pb::v1 as pb;
 
 use super::backlog::{BacklogCandidate, Kind};
-use super::exceptions::{self, Exception, WaiverAuthors};
+use super::exceptions::{self, PolicyException, WaiverAuthors};
 use super::inventory::Inventory;
 use super::targets::SLA;
 use crate::{Facts, follow_ups, forecast};
@@ -40,7 +40,7 @@ pub(crate) struct Signals {
     pub(super) current_alerts: Vec<pb::Alert>,
     /// Each rule with a service that it fired for.
     pub(super) alerts: Vec<(String, Option<ServiceId>, AlertCounts)>,
-    pub(super) exceptions: Vec<Exception>,
+    pub(super) exceptions: Vec<PolicyException>,
     pub(super) waiver_authors: WaiverAuthors,
     /// What could not be read, and why.
     pub(super) unchecked: Vec<String>,

@@ -62,12 +62,12 @@ impl Objective<'_> {
 
 /// The services and SLOs of all groups.
 #[derive(Debug)]
-struct Graph<'a> {
+struct ServiceGraph<'a> {
     services: BTreeMap<&'a ServiceId, &'a Service>,
     objectives: BTreeMap<&'a ServiceId, Vec<Objective<'a>>>,
 }
 
-impl<'a> Graph<'a> {
+impl<'a> ServiceGraph<'a> {
     fn new(inventories: &'a [Inventory]) -> Self {
         let services = inventories.iter().flat_map(|inventory| &inventory.services);
         let services: BTreeMap<_, _> =
@@ -240,7 +240,7 @@ fn check_sla_margin(sla: &Objective<'_>, all: &[Objective<'_>]) -> Option<Backlo
 
 /// Returns the targets that cannot be met, and the SLAs that no SLO protects.
 pub(super) fn findings(inventories: &[Inventory]) -> Vec<BacklogCandidate> {
-    let graph = Graph::new(inventories);
+    let graph = ServiceGraph::new(inventories);
     let mut found = Vec::new();
     for objectives in graph.objectives.values() {
         for objective in objectives {
@@ -356,7 +356,7 @@ pub(super) mod tests {
             (json!({ "services": ["a", "db"] }), 0.99),
         ] {
             let journey: Journey = serde_json::from_value(rule).expect("a journey");
-            let computed = Graph::new(&all).achievable_availability(&journey);
+            let computed = ServiceGraph::new(&all).achievable_availability(&journey);
             assert!((computed - expected).abs() < TOLERANCE, "{journey:?}: {computed}");
         }
     }

@@ -19,7 +19,7 @@ pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
         Ok(resources) => {
             [check_broad_access(resources), check_redundant_bindings(resources)].concat()
         }
-        Err(failure) if failure.is_denied() => vec![Finding::unreadable("access", &failure)],
+        Err(failure) if failure.is_denied() => vec![Finding::from_read_failure("access", &failure)],
         // Older releases have no bindings.
         Err(_) => Vec::new(),
     }

@@ -12,7 +12,7 @@ use holdfast_types::AgentId;
 use holdfast_wire::pb::v1 as pb;
 
 use super::connectivity::{self, BrokenLink};
-use crate::survey::{Member, Survey, awaits_data, dismissal, rivals};
+use crate::survey::{Member, Survey, dismissal, needs_join_or_restore, rivals};
 use crate::versions::{outdated_agent_findings, pending_upgrade_finding};
 use crate::{Finding, margin};
 
@@ -60,7 +60,7 @@ pub(super) fn check_members(survey: &Survey) -> Vec<Finding> {
 }
 
 /// Reports hosts that run another cluster with the same name.
-pub(super) async fn check_other_clusters(client: &Client, survey: &Survey) -> Vec<Finding> {
+pub(super) async fn check_conflicting_clusters(client: &Client, survey: &Survey) -> Vec<Finding> {
     let found = rivals::describe_ca_mismatches(client, survey).await.into_iter();
     found.map(|text| Finding::bad("members", text, rivals::OTHER_CA_ADVICE)).collect()
 }
@@ -72,7 +72,7 @@ pub(super) fn check_quorum(survey: &Survey, margin: Option<QuorumMargin>) -> Vec
     if let Some(text) = rivals::describe_cluster_conflict(survey) {
         return vec![Finding::bad("quorum", text, rivals::RIVAL_CLUSTERS_ADVICE)];
     }
-    if awaits_data(cluster) {
+    if needs_join_or_restore(cluster) {
         let text = "none of the responding agents has the cluster's data";
         return vec![Finding::bad("quorum", text, "run `holdfast doctor` on another host")];
     }

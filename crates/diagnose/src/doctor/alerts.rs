@@ -46,7 +46,7 @@ fn is_critical(alert: &pb::Alert) -> bool {
 }
 
 /// Names one critical alert for each cause, as the console's lists do.
-fn critical_causes(firing: &[pb::Alert]) -> Vec<String> {
+fn critical_alert_titles(firing: &[pb::Alert]) -> Vec<String> {
     let mut titles = Vec::new();
     for group in group_by_cause(firing.iter().map(|alert| ("", alert)).collect()) {
         let critical = group.into_iter().map(|(_, alert)| alert).filter(|alert| is_critical(alert));
@@ -59,7 +59,7 @@ fn critical_causes(firing: &[pb::Alert]) -> Vec<String> {
 /// An acknowledged or silenced alert is still a warning, because its outage continues.
 fn check_critical_alerts(firing: &[pb::Alert]) -> Finding {
     let critical = || firing.iter().filter(|alert| is_critical(alert));
-    let titles = critical_causes(firing);
+    let titles = critical_alert_titles(firing);
     if titles.is_empty() {
         return Finding::ok("alerts", "no critical alert is firing");
     }

@@ -41,7 +41,7 @@ pub(super) fn check(survey: &Survey) -> Vec<Finding> {
 pub(super) async fn verify_chains(client: &Client, survey: &Survey) -> Vec<Finding> {
     let verified = join_all(survey.responses().map(async |(member, answer)| {
         let result = match client.only(&member.listed.api_address, client.timeout()) {
-            Ok(client) => reads::verify_log(&client, None, None).await,
+            Ok(client) => reads::verify_audit_log(&client, None, None).await,
             Err(failure) => Err(failure),
         };
         let name = member.listed.name.as_str();
@@ -53,14 +53,14 @@ pub(super) async fn verify_chains(client: &Client, survey: &Survey) -> Vec<Findi
             Some(why) => next_step("audit", why, name),
             None => format!("holdfast audit verify, with --endpoint set to the address of {name}"),
         };
-        let result = result.and_then(|answer| reject_halted_store(answer, halt));
+        let result = result.and_then(|answer| fail_if_store_halted(answer, halt));
         (name, result.map_err(|failure| (failure, next)))
     }));
     compare_chains(&verified.await)
 }
 
 /// Errors: the chain only lacks its end, because the store is halted.
-fn reject_halted_store(
+fn fail_if_store_halted(
     answer: pb::VerifyLogResponse,
     halt: Option<&str>,
 ) -> Result<pb::VerifyLogResponse, Failure> {
@@ -192,9 +192,9 @@ mod tests {
             ..pb::VerifyLogResponse::default()
         };
         let halt = "halted: Too many open files (os error 24)";
-        assert!(reject_halted_store(with(pb::TamperingKind::TruncatedTail), Some(halt)).is_err());
-        assert!(reject_halted_store(with(pb::TamperingKind::TruncatedTail), None).is_ok());
-        assert!(reject_halted_store(with(pb::TamperingKind::Flip), Some(halt)).is_ok());
+        assert!(fail_if_store_halted(with(pb::TamperingKind::TruncatedTail), Some(halt)).is_err());
+        assert!(fail_if_store_halted(with(pb::TamperingKind::TruncatedTail), None).is_ok());
+        assert!(fail_if_store_halted(with(pb::TamperingKind::Flip), Some(halt)).is_ok());
         assert!(next_step("audit", halt, "a1").contains("limit of open files"));
         let missing_first = Some(4);
         let missing_last = Some(6);

@@ -16,7 +16,7 @@ const CHECK: &str = "coverage";
 pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
     match Inventory::collect(facts, History::Read).await {
         Ok(inventory) => findings(&inventory),
-        Err(failure) => vec![Finding::unreadable(CHECK, &failure)],
+        Err(failure) => vec![Finding::from_read_failure(CHECK, &failure)],
     }
 }
 

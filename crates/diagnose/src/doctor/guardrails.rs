@@ -34,7 +34,7 @@ pub(super) async fn check(facts: &Facts, cluster: &pb::GetClusterResponse) -> Ve
     }
     match facts.services().await {
         Ok(services) => findings(&settings, cluster.logic_version, services),
-        Err(failure) => vec![Finding::unreadable(CHECK, &failure)],
+        Err(failure) => vec![Finding::from_read_failure(CHECK, &failure)],
     }
 }
 

@@ -14,7 +14,7 @@ const MAX_INSPECTED_SERVICES: usize = 20;
 const REPORTED_WITHIN_MS: u64 = 2_000;
 
 /// Separates the services that only wait for the first results of new endpoints from the others.
-pub(super) async fn separate_new_endpoints(
+pub(super) async fn partition_services_by_new_endpoints(
     facts: &Facts,
     overview: &pb::GetStatusResponse,
 ) -> (BTreeSet<String>, Vec<pb::ServiceLine>) {
@@ -23,7 +23,7 @@ pub(super) async fn separate_new_endpoints(
         overview.services.iter().filter(|line| services::has_only_unknown_endpoints(line));
     let asked = unknown.take(MAX_INSPECTED_SERVICES).map(|line| async move {
         let stored = facts.service(&line.id).await?;
-        awaits_first_result(&stored, now).then(|| line.id.clone())
+        is_awaiting_first_probe(&stored, now).then(|| line.id.clone())
     });
     let new: BTreeSet<String> = join_all(asked).await.into_iter().flatten().collect();
     let others = overview.services.iter().filter(|line| !new.contains(&line.id));
@@ -41,16 +41,16 @@ pub(super) fn finding(new: &BTreeSet<String>) -> Option<Finding> {
 }
 
 /// Returns `true` if no endpoint of unknown health is overdue for its first result.
-fn awaits_first_result(stored: &pb::ServiceEntry, now: u64) -> bool {
+fn is_awaiting_first_probe(stored: &pb::ServiceEntry, now: u64) -> bool {
     let checks = stored.spec.iter().flat_map(|spec| &spec.checks);
-    let grace_ms = checks.map(time_to_first_result_ms).max().unwrap_or(0);
+    let grace_ms = checks.map(first_probe_grace_ms).max().unwrap_or(0);
     let endpoints = stored.status.iter().flat_map(|status| &status.endpoints);
     let mut unknown = endpoints.filter(|one| one.verdict() == pb::Verdict::Unknown);
     unknown.all(|one| now.saturating_sub(one.since_ms) <= grace_ms)
 }
 
 /// Returns how long a check may take to produce its first result.
-fn time_to_first_result_ms(check: &pb::Check) -> u64 {
+fn first_probe_grace_ms(check: &pb::Check) -> u64 {
     let first = if let Some(pb::check::Kind::Heartbeat(heartbeat)) = &check.kind {
         heartbeat.ttl_ms
     } else {
@@ -96,11 +96,14 @@ mod tests {
         for (kind, due) in [(tcp(), 5_000 + 3 * 1_000), (beats(), 3_000)] {
             let stored = stored(kind, &[at]);
             let due = at + due + REPORTED_WITHIN_MS;
-            assert!(awaits_first_result(&stored, at + 1_000) && awaits_first_result(&stored, due));
-            assert!(!awaits_first_result(&stored, due + 1));
+            assert!(
+                is_awaiting_first_probe(&stored, at + 1_000)
+                    && is_awaiting_first_probe(&stored, due)
+            );
+            assert!(!is_awaiting_first_probe(&stored, due + 1));
         }
         let mixed = stored(beats(), &[at, at - 60_000]);
-        assert!(!awaits_first_result(&mixed, at), "one of them is old");
+        assert!(!is_awaiting_first_probe(&mixed, at), "one of them is old");
     }
 
     #[test]

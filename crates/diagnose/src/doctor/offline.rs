@@ -20,7 +20,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub(super) async fn collect(client: &Client, survey: &Survey) -> Vec<pb::GetOfflineStateResponse> {
     let reached = survey.members.iter().filter(|member| member.answer.is_ok());
     let asked = reached.map(|member| async move {
-        reads::offline_state(&client.only(&member.listed.api_address, TIMEOUT).ok()?).await.ok()
+        reads::get_offline_overrides(&client.only(&member.listed.api_address, TIMEOUT).ok()?)
+            .await
+            .ok()
     });
     join_all(asked).await.into_iter().flatten().collect()
 }

@@ -29,7 +29,7 @@ pub(super) async fn check(facts: &Facts, survey: &Survey) -> Vec<Finding> {
     }];
     let nodes: Vec<&pb::Node> =
         survey.responses().filter_map(|(_, answer)| answer.node.as_ref()).collect();
-    if !is_probing_region_local(facts, &survey.cluster).await {
+    if !probes_only_own_region(facts, &survey.cluster).await {
         let mut finding = check_isolation_anchors(members, &nodes);
         if GroupId(survey.cluster.group).is_regional()
             && let Some(next) = finding.as_mut().and_then(|finding| finding.next.as_mut())
@@ -48,7 +48,7 @@ pub(super) async fn check(facts: &Facts, survey: &Survey) -> Vec<Finding> {
 }
 
 /// Such a region group needs no anchors: it is meant to keep deciding while it is cut off.
-async fn is_probing_region_local(facts: &Facts, group: &pb::GetClusterResponse) -> bool {
+async fn probes_only_own_region(facts: &Facts, group: &pb::GetClusterResponse) -> bool {
     let Some(member) = group.members.first().filter(|_| GroupId(group.group).is_regional()) else {
         return false;
     };

@@ -22,7 +22,7 @@ pub(super) async fn check(facts: &Facts) -> Vec<Finding> {
     match facts.services().await {
         Ok(services) => findings(services),
         Err(failure) if failure.is_denied() || facts.exceeds_service_limit() => {
-            vec![Finding::unreadable(CHECK, &failure)]
+            vec![Finding::from_read_failure(CHECK, &failure)]
         }
         Err(failure) => {
             let text = format!("the services cannot be listed: {}", failure.message());

@@ -64,7 +64,7 @@ enum ServiceFault {
 }
 
 /// Reports global and scoped pauses of automation.
-pub(super) fn check_pauses(overview: &pb::GetStatusResponse) -> Vec<Finding> {
+pub(super) fn check_automation_pauses(overview: &pb::GetStatusResponse) -> Vec<Finding> {
     let all = overview.pause.iter().map(|pause| {
         let until = humanize::moment(pause.expires_at_ms);
         let text =

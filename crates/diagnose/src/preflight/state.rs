@@ -61,7 +61,7 @@ impl GroupState {
             state.newest_backup = newest_scheduled_backup(facts.backups().await?);
         }
         if version >= RECOVERY_PLANS {
-            state.active_runs = active_runs(&facts).await?;
+            state.active_runs = running_plans_and_drills(&facts).await?;
         }
         Ok(state)
     }
@@ -81,7 +81,8 @@ pub struct Backup {
 
 async fn active_freezes(facts: &Facts) -> Result<Vec<String>, Failure> {
     let freezes =
-        reads::list_group_owned_resources(&mut facts.client(), ResourceKind::Freeze, false).await?;
+        reads::list_resources_without_inherited(&mut facts.client(), ResourceKind::Freeze, false)
+            .await?;
     let active = freezes.iter().filter_map(|(freeze, _)| {
         let window = window_of(&freeze.spec)?.ok()?;
         let current = window.intervals(facts.now, facts.now + Duration::from_millis(1));
@@ -91,7 +92,7 @@ async fn active_freezes(facts: &Facts) -> Result<Vec<String>, Failure> {
     Ok(active.collect())
 }
 
-async fn active_runs(facts: &Facts) -> Result<Vec<String>, Failure> {
+async fn running_plans_and_drills(facts: &Facts) -> Result<Vec<String>, Failure> {
     let drills = facts.drills().await?.runs.into_iter();
     let drills = drills.filter(|run| run.stage() != pb::DrillStage::Ended);
     // This last read has no stale fallback, so it fails if the quorum was lost since the survey.

@@ -43,7 +43,7 @@ pub(crate) fn look_ahead<'a>(
     }
     let hashes = &hashes[..count];
     if let Some(limiter) = limiter {
-        limiter.prefetch(&prefixes, hashes);
+        limiter.prefetch_buckets(&prefixes, hashes);
     }
     table.prefetch_shards(hashes);
     let mut entries: [Option<Entry<'_>>; BATCH] = [None; BATCH];

@@ -255,7 +255,7 @@ impl Limiter {
     }
 
     /// Loads the bucket for each pair of client prefix and name hash into the CPU cache.
-    pub(crate) fn prefetch(&self, prefixes: &[u64], names: &[u64]) {
+    pub(crate) fn prefetch_buckets(&self, prefixes: &[u64], names: &[u64]) {
         for (prefix, name) in prefixes.iter().zip(names) {
             let key = self.key(*prefix, Subject::Name(*name));
             black_box(self.names.sets[self.names.place(key)].0[0].tag);

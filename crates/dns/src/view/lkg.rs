@@ -137,15 +137,15 @@ pub enum LkgError {
 
 /// A file that this process has written, from which the next one copies the unchanged names.
 #[derive(Debug)]
-pub(crate) struct Saved {
+pub(crate) struct SavedFile {
     pub(super) path: PathBuf,
     pub(super) prefix: Vec<u8>,
     layout: Layout,
 }
 
-impl Saved {
+impl SavedFile {
     /// Returns the size of the file in bytes.
-    pub(super) fn length(&self) -> u64 {
+    pub(super) fn size_bytes(&self) -> u64 {
         PREFIX as u64 + self.layout.length
     }
 
@@ -154,13 +154,13 @@ impl Saved {
         let mut file = File::open(&self.path)?;
         let mut prefix = [0_u8; PREFIX];
         file.read_exact(&mut prefix)?;
-        Ok(self.prefix == prefix && file.metadata()?.len() == self.length())
+        Ok(self.prefix == prefix && file.metadata()?.len() == self.size_bytes())
     }
 
     /// Reserves disk space for a next file that is longer by `growth`. Returns `true` on success.
-    pub(super) fn reserve(&self, growth: u64) -> bool {
+    pub(super) fn reserve_space_for_next_file(&self, growth: u64) -> bool {
         open_beside(&beside(&self.path))
-            .is_ok_and(|next| reserve_disk_space(&next, self.length() + growth))
+            .is_ok_and(|next| reserve_disk_space(&next, self.size_bytes() + growth))
     }
 
     /// Runs `copy` with a reader at the first name. Errors: the body is not the one that was written.
@@ -223,11 +223,11 @@ pub fn save(path: &Path, cluster: &str, answers: &Answers) -> Result<(), LkgErro
 
 /// As [`save`], but encodes only the names that differ from those of the `previous` file at `path`.
 pub(crate) fn save_after(
-    previous: Option<&Saved>,
+    previous: Option<&SavedFile>,
     path: &Path,
     cluster: &str,
     answers: &Answers,
-) -> Result<Saved, LkgError> {
+) -> Result<SavedFile, LkgError> {
     let versions = Versions::of(answers, previous.map(|saved| &saved.layout));
     let previous = previous.filter(|saved| saved.layout.versions.of_body == versions.of_body);
     let view = (cluster, answers);
@@ -257,7 +257,10 @@ pub(crate) fn save_after(
     put_in_place(&beside, path).map_err(failed("put in place"))?;
     File::open(directory).and_then(|opened| opened.sync_all()).map_err(failed("make durable"))?;
     remove_file(&lkg_journal::journal_path(path));
-    reserve_disk_space(&open_beside(&beside).map_err(failed("reserve space for"))?, saved.length());
+    reserve_disk_space(
+        &open_beside(&beside).map_err(failed("reserve space for"))?,
+        saved.size_bytes(),
+    );
     Ok(saved)
 }
 
@@ -353,7 +356,7 @@ fn open_beside(beside: &Path) -> io::Result<File> {
 type WriteBody<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<Layout>;
 
 /// Writes in the room that a file has already.
-fn write_over(file: &mut File, path: &Path, body: WriteBody<'_>) -> io::Result<Saved> {
+fn write_over(file: &mut File, path: &Path, body: WriteBody<'_>) -> io::Result<SavedFile> {
     let before = file.metadata()?;
     let saved = match write_whole(file, path, body) {
         // Some file systems write elsewhere and free the old place later: they get that room back first.
@@ -366,7 +369,7 @@ fn write_over(file: &mut File, path: &Path, body: WriteBody<'_>) -> io::Result<S
         }
         written => written?,
     };
-    let length = saved.length();
+    let length = saved.size_bytes();
     if before.len() > length {
         // Whatever is behind the end goes as well; it is taken back before others have it.
         file.set_len(length)?;
@@ -376,7 +379,7 @@ fn write_over(file: &mut File, path: &Path, body: WriteBody<'_>) -> io::Result<S
 }
 
 /// Writes the body, and then the prefix, whose checksum begins with the body's length.
-fn write_whole(mut file: &File, path: &Path, body: WriteBody<'_>) -> io::Result<Saved> {
+fn write_whole(mut file: &File, path: &Path, body: WriteBody<'_>) -> io::Result<SavedFile> {
     file.seek(SeekFrom::Start(PREFIX as u64))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
     let layout = body(&mut out)?;
@@ -384,7 +387,7 @@ fn write_whole(mut file: &File, path: &Path, body: WriteBody<'_>) -> io::Result<
     let prefix = BodyReader::finish(BodyReader::open(file, &layout)?)?;
     file.rewind()?;
     file.write_all(&prefix)?;
-    Ok(Saved { path: path.to_owned(), prefix, layout })
+    Ok(SavedFile { path: path.to_owned(), prefix, layout })
 }
 
 /// The prefix without its checksum.

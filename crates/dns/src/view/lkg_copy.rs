@@ -16,7 +16,7 @@ use holdfast_failover::answers::Answers;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
-use crate::view::lkg::{self, LkgError, Saved};
+use crate::view::lkg::{self, LkgError, SavedFile};
 use crate::view::lkg_writer::{LAST_RETRY, LastKnownGood, blocking, explained};
 
 /// The suffix of the file with the whole view.
@@ -51,7 +51,11 @@ impl LastKnownGood {
     }
 
     /// Writes a whole view. Blocks on the disk.
-    pub(super) fn save(&self, previous: Option<&Saved>, view: &Answers) -> Result<Saved, LkgError> {
+    pub(super) fn save(
+        &self,
+        previous: Option<&SavedFile>,
+        view: &Answers,
+    ) -> Result<SavedFile, LkgError> {
         let save = |path: &Path| lkg::save_after(previous, path, &self.cluster, view);
         let full = self.full_path();
         if lkg::has_serving(view) {

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use holdfast_failover::answers::Answers;
 use holdfast_types::{DnsName, stored};
 
-use crate::view::lkg::{self, Saved};
+use crate::view::lkg::{self, SavedFile};
 
 /// Files below this size have no journal, because rewriting them is cheap.
 const MIN_FILE_BYTES: u64 = 64 << 10;
@@ -38,12 +38,12 @@ pub(super) struct Journal {
 
 impl Journal {
     /// Starts the journal of a file that holds `view`; `None` if the file is too small for one.
-    pub(super) fn start(file: &Saved, view: Arc<Answers>) -> Option<Self> {
-        (file.length() >= MIN_FILE_BYTES).then_some(Self { view, length: 0 })
+    pub(super) fn start(file: &SavedFile, view: Arc<Answers>) -> Option<Self> {
+        (file.size_bytes() >= MIN_FILE_BYTES).then_some(Self { view, length: 0 })
     }
 
     /// Durably appends the changes up to `view`; `None` if the file must be rewritten instead.
-    pub(super) fn append(self, file: &Saved, view: Arc<Answers>) -> Option<Self> {
+    pub(super) fn append(self, file: &SavedFile, view: Arc<Answers>) -> Option<Self> {
         let entry = encode_entry(&file.prefix, &diff_views(&self.view, &view)?)?;
         let length = self.length + entry.len() as u64;
         if !reserve_journal_space(file, length) {
@@ -56,7 +56,7 @@ impl Journal {
         Some(Self { view, length })
     }
 
-    fn write(&self, file: &Saved, entry: &[u8]) -> io::Result<()> {
+    fn write(&self, file: &SavedFile, entry: &[u8]) -> io::Result<()> {
         if !file.matches_file_on_disk()? {
             return Err(io::Error::other("another process changed the file"));
         }
@@ -78,9 +78,9 @@ impl Journal {
 /// Returns `true` if a journal may grow to `length`, and could then be compacted on a full disk.
 ///
 /// A site outage changes most of a file, so a lower limit would rewrite it during the failover.
-fn reserve_journal_space(file: &Saved, length: u64) -> bool {
-    length <= file.length() / JOURNAL_SPACE_DIVISOR
-        || (length <= file.length() && file.reserve(length))
+fn reserve_journal_space(file: &SavedFile, length: u64) -> bool {
+    length <= file.size_bytes() / JOURNAL_SPACE_DIVISOR
+        || (length <= file.size_bytes() && file.reserve_space_for_next_file(length))
 }
 
 pub(super) fn journal_path(file: &Path) -> PathBuf {

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::base::metric;
-use crate::view::lkg::{LkgError, Saved};
+use crate::view::lkg::{LkgError, SavedFile};
 use crate::view::lkg_journal::Journal;
 use crate::view::publish::{AnswersSource, Position, Published};
 
@@ -145,7 +145,7 @@ pub(crate) struct LkgWriter {
     /// The answers that were written last, with which the next view is compared.
     written: Option<(Position, Arc<Answers>)>,
     /// The file that was written last, unless a write has failed since.
-    saved: Option<Saved>,
+    saved: Option<SavedFile>,
     /// The journal of that file; `None` if the next write must rewrite the file.
     journal: Option<Journal>,
     /// When the file must be rewritten; `None` if no change is only in the journal.

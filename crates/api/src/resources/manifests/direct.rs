@@ -62,7 +62,9 @@ impl fmt::Debug for DirectRegistry {
 impl LocalRegistry for DirectRegistry {
     fn admit(&self, request: &mut Request<pb::ApplyServiceRequest>) -> bool {
         let context = &self.registry.0;
-        if !context.latest().region_groups.is_empty() || context.deps.agreement.awaits_data() {
+        if !context.latest().region_groups.is_empty()
+            || context.deps.agreement.needs_join_or_restore()
+        {
             return false;
         }
         let mut caller = self.caller.clone();

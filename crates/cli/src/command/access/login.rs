@@ -11,7 +11,7 @@ use tonic::{Code, Response};
 use crate::bearer::logins::{Login, Logins, Target};
 use crate::bearer::{Bearer, check_token_size, provider, provider_failure, token_from_environment};
 use crate::client::{Client, cluster, rpc};
-use crate::context::{Connection, Security, tls_files, without_credentials};
+use crate::context::{Connection, Security, resolve_tls_files, without_credentials};
 use crate::failure::Failure;
 use crate::output::{Page, note, shown};
 use crate::session::{Outcome, Session};
@@ -146,7 +146,7 @@ fn warnings(
             tokens.expires_at
         ));
     }
-    let has_certificate = tls_files(&session.options)?.has_certificate();
+    let has_certificate = resolve_tls_files(&session.options)?.has_certificate();
     if token_from_environment(has_certificate)?.is_some() {
         warnings.push("commands use HOLDFAST_TOKEN instead of this login while it is set".into());
     } else if has_certificate {

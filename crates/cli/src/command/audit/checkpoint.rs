@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use super::unwritable;
 use crate::client::{Client, rpc};
-use crate::context::tls_files;
+use crate::context::resolve_tls_files;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::options::Options;
@@ -136,7 +136,7 @@ impl Trust {
     pub(super) fn new(options: &Options, allow_unsigned: bool) -> Result<Self, Failure> {
         let ca = match options.ca.clone().filter(|file| !file.as_os_str().is_empty()) {
             Some(given) => Some(given),
-            None => tls_files(options)?.ca,
+            None => resolve_tls_files(options)?.ca,
         };
         Ok(Self { ca, allow_unsigned })
     }

@@ -114,7 +114,7 @@ pub(super) async fn fetch(
 pub(crate) async fn glance(client: &Client) -> pb::GetRetentionResponse {
     let message = pb::GetRetentionRequest::default();
     let answer = rpc!(
-        read_without_warning(client, READ_POLICY_ACTION, true),
+        read_without_stale_warning(client, READ_POLICY_ACTION, true),
         retention.get_retention(message)
     );
     answer.await.unwrap_or_default().0

@@ -36,7 +36,7 @@ use crate::output::Page;
 use crate::progress::Progress;
 use crate::server_args::RestoreArgs;
 use crate::session::{Outcome, Session};
-use crate::survey::{MEMBER_TIMEOUT, Survey, awaits_data, fetch_cluster, survey};
+use crate::survey::{MEMBER_TIMEOUT, Survey, fetch_cluster, needs_join_or_restore, survey};
 
 /// The time in which the members have to start again and to elect a leader.
 const RESTART: Duration = Duration::from_secs(60);
@@ -131,7 +131,7 @@ pub(crate) async fn whole(
     try_join_all(members[1..].iter().map(|member| offer.check(&client, member))).await?;
     check_certificates(&client, state).await?;
     check_regions(&client, state, &members).await?;
-    if awaits_data(
+    if needs_join_or_restore(
         &fetch_cluster(&client.only(&members[0].api_address, MEMBER_TIMEOUT)?, false).await?.value,
     ) {
         check_cluster_is_lost(&client, state).await?;
@@ -310,7 +310,9 @@ fn members(survey: Survey, least: u64) -> Result<Vec<pb::Member>, Failure> {
         return waits("the agents have not formed a cluster".to_owned());
     }
     // Without a cluster, the host of `init` restores alone. It has the lowest id.
-    if least == 0 && survey.members.iter().all(|one| one.answer.as_ref().is_ok_and(awaits_data)) {
+    if least == 0
+        && survey.members.iter().all(|one| one.answer.as_ref().is_ok_and(needs_join_or_restore))
+    {
         return Ok(vec![survey.members[0].listed.clone()]);
     }
     for member in &survey.members {

@@ -4,7 +4,7 @@ use holdfast_diagnose::{Finding, Level, doctor};
 use serde_json::{Value, json};
 
 use crate::exit::Exit;
-use crate::groups::GroupFlagHint as _;
+use crate::groups::RegionGroupAdvice as _;
 use crate::output::{Cell, Page, Table, Tone};
 use crate::session::{Outcome, Session};
 use crate::survey::survey;

@@ -31,7 +31,7 @@ use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::note;
 use crate::session::Session;
-use crate::survey::{awaits_data, fetch_cluster};
+use crate::survey::{fetch_cluster, needs_join_or_restore};
 
 /// Validates the text of an agent's configuration. The parser is in the agent, which this crate lacks.
 pub type CheckConfig = fn(&str, &Path) -> Result<(), String>;
@@ -78,7 +78,7 @@ async fn start(
         let own = client.only(api, Duration::from_secs(2))?;
         let problem = match (fetch_cluster(&own, false).await, &manual) {
             (Ok(seen), _) if is_ready(&seen.value) => return Ok(seen.value),
-            (Ok(seen), _) if awaits_data(&seen.value) && !files.is_unfinished() => {
+            (Ok(seen), _) if needs_join_or_restore(&seen.value) && !files.is_unfinished() => {
                 return Err(lost_data_error(files));
             }
             (Ok(_), _) => "it is running, but has not finished joining the cluster".to_owned(),

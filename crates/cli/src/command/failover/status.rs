@@ -31,7 +31,7 @@ use crate::failure::Failure;
 use crate::output::{Cell, Page, Table, json, shown};
 use crate::session::{Outcome, Session};
 use crate::stale_reads::{
-    last_contact, last_member_view, note_age, report_age, report_unknown_age,
+    last_contact, last_used_member_view, note_age, report_age, report_unknown_age,
 };
 use crate::survey::{MEMBER_TIMEOUT, dismissal, leader_view};
 use crate::{clock, humanize};
@@ -100,7 +100,7 @@ pub(crate) async fn run(mut args: Args, session: &Session) -> Outcome {
     // A member that is cut off must not be described by a leader that this command can reach.
     let cluster = match answer.quorum {
         true => leader_view(&client).await.ok(),
-        false => last_member_view(&client).await,
+        false => last_used_member_view(&client).await,
     };
     match &cluster {
         _ if answer.quorum => {}
@@ -112,7 +112,9 @@ pub(crate) async fn run(mut args: Args, session: &Session) -> Outcome {
     let pending = history::pending(&client, pb::Consistency::Stale).await;
     let pending = pending.map(|answer| answer.value).unwrap_or_default();
     if answer.services.is_empty() && !args.selector.is_empty() {
-        return Err(Failure::no_match("no service matches").next("holdfast get services -o wide"));
+        return Err(
+            Failure::unmatched_filter("no service matches").next("holdfast get services -o wide")
+        );
     }
     let seen = Seen { now, stale, waited: client.within(MEMBER_TIMEOUT) };
     let mut page = page(&answer, cluster.as_ref(), seen);
@@ -143,7 +145,7 @@ async fn fetch(
     let service = args.only.as_ref().map(ToString::to_string).unwrap_or_default();
     let message = pb::GetStatusRequest { namespace, details, service, ..Default::default() };
     let asked = rpc!(
-        read_without_warning(client, "show the status", args.stale),
+        read_without_stale_warning(client, "show the status", args.stale),
         status.get_status(message)
     );
     let (mut answer, stale) = asked.await?;

@@ -16,7 +16,7 @@ use crate::client::{Client, rpc};
 use crate::clock;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::groups::GroupFlagHint as _;
+use crate::groups::RegionGroupAdvice as _;
 use crate::output::{Page, json, note};
 use crate::polling::Polling;
 use crate::session::{Outcome, Session};

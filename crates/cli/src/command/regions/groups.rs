@@ -106,7 +106,8 @@ pub(super) async fn add(name: &RegionName, zone: Option<&DnsName>, session: &Ses
     let seen = formed(&client, &register, region).await?;
     let page = match zone {
         Some(zone) => {
-            let next = own_zone::assign_to_group(&client, &register, name, zone).await?;
+            let next =
+                own_zone::assign_zone_to_region_group(&client, &register, name, zone).await?;
             formed_page(region, &seen, Some(&next))
         }
         None => {
@@ -165,7 +166,7 @@ pub(super) async fn formed(
 /// Waits until a new agent has its place in its region's group. Returns a warning if that is late.
 ///
 /// A group without a quorum admits nobody before it is rebuilt or restored, so it is not waited for.
-pub(super) async fn await_member(
+pub(super) async fn await_group_membership(
     client: &Client,
     register: &Register,
     region: &str,

@@ -46,7 +46,7 @@ pub(super) async fn check(
 }
 
 /// Moves the zone to the group, and creates it unless it exists. Returns the user's next step.
-pub(super) async fn assign_to_group(
+pub(super) async fn assign_zone_to_region_group(
     client: &Client,
     register: &Register,
     region: &RegionName,

@@ -20,7 +20,7 @@ use crate::command::resources::{self, apply, history};
 use crate::command::zones::zone;
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::groups::{query_all_with_timeout, unanswered};
+use crate::groups::{query_all_groups_with_timeout, unanswered};
 use crate::manifest::{self, Format, Manifest, ManifestError};
 use crate::output::{Format as Form, note};
 use crate::session::{Outcome, Session};
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?;
     let read = async |group: Client| declared(args, group).await;
     // An incomplete export fails, so a slow region gets the whole timeout.
-    let mut parts = query_all_with_timeout(&client, Client::timeout, read).await;
+    let mut parts = query_all_groups_with_timeout(&client, Client::timeout, read).await;
     let (_, first) = parts.remove(0);
     let (mut manifests, mut forgotten) = first?;
     let (is_joined, mut silent) = (!parts.is_empty(), Vec::new());

@@ -29,7 +29,7 @@ use holdfast_host::variables::key_and_value;
 use holdfast_types::DnsName;
 use serde_json::{Value, json};
 
-use self::differences::Difference;
+use self::differences::VerdictDifference;
 use self::draft::Draft;
 use self::names::Names;
 use self::request::Target;
@@ -99,7 +99,7 @@ struct Imported {
     zones: Vec<Value>,
     services: Vec<Value>,
     omissions: Vec<Omission>,
-    differences: Vec<Difference>,
+    differences: Vec<VerdictDifference>,
 }
 
 /// Prints the manifests, and the omissions on standard error. It contacts no agent.
@@ -130,7 +130,7 @@ pub(crate) fn run(source: &Source, session: &Session) -> Outcome {
             let kind = format!("{kind:?}").to_ascii_lowercase();
             note(&shown(&format!("{file}:{line}: {kind}: {key}: {reason}")));
         }
-        for Difference { services, reason } in &differences {
+        for VerdictDifference { services, reason } in &differences {
             let names: Vec<&str> = services.iter().map(String::as_str).collect();
             note(&format!("behaviour that differs for {}: {reason}", humanize::first(&names, 3)));
         }

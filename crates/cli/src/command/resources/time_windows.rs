@@ -6,7 +6,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use holdfast_calendar::{Window, check_declared, window_of};
-pub(crate) use holdfast_client::reads::list_group_owned_resources as all;
+pub(crate) use holdfast_client::reads::list_resources_without_inherited as all;
 use holdfast_ops::resource::{
     Effect, Period, Resource, ResourceKey, ResourceKind, ResourceSpec, Timetable,
 };

@@ -144,8 +144,8 @@ async fn a_stalled_host_keeps_its_timers_only_while_it_has_a_quorum() {
         tokio::time::sleep(ms(510)).await;
         tokio::time::advance(ms(100)).await;
     };
-    let (stall, ()) = tokio::join!(longest_stall(), starve);
-    let idle = longest_stall().await;
+    let (stall, ()) = tokio::join!(measure_longest_stall(), starve);
+    let idle = measure_longest_stall().await;
 
     let mut cluster = Cluster::formed(3).await;
     let leader = cluster.leader().await;
@@ -172,10 +172,10 @@ async fn a_late_wake_up_is_a_stall_for_ten_rounds_and_a_long_round_is_none() {
         tokio::time::sleep(ms(10)).await;
         tokio::time::advance(ms(100)).await;
     };
-    tokio::join!(stalls.sleep_until(deadline), starve);
+    tokio::join!(stalls.sleep_and_record_stall(deadline), starve);
     for _ in 0..SAMPLES {
         assert!(stalls.longest_ms() >= 90);
-        stalls.sleep_until(deadline).await;
+        stalls.sleep_and_record_stall(deadline).await;
     }
     assert_eq!(stalls.longest_ms(), 0);
 }

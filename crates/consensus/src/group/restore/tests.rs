@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_state::backup::restoration::{RestoreOrder, RestoredBackup};
 
 use super::*;
-use crate::config::{Bootstrap, GroupConfig};
+use crate::config::{BootstrapMode, GroupConfig};
 use crate::log_store::{MemoryDisk, SyncPolicy};
 use crate::testing::person;
 use crate::testing_net::{Cluster, member};
@@ -167,16 +167,16 @@ async fn an_agent_of_the_lost_group_stops_when_it_meets_the_restored_one() {
 async fn only_a_founder_restores_without_forming_a_group_first() {
     let (_, backup) = lost().await;
     let mut cluster = Cluster::new(1, SyncPolicy::Immediate);
-    for bootstrap in [Bootstrap::Static, Bootstrap::Join] {
+    for bootstrap in [BootstrapMode::Static, BootstrapMode::Join] {
         let config = GroupConfig { bootstrap, ..cluster.config(1) };
         cluster.try_start(config).await.expect("it starts");
         assert!(cluster.group(1).members_to_restore().is_err(), "{bootstrap:?}");
         cluster.stop(1).await;
     }
-    let config = GroupConfig { bootstrap: Bootstrap::OnRequest, ..cluster.config(1) };
+    let config = GroupConfig { bootstrap: BootstrapMode::OnRequest, ..cluster.config(1) };
     cluster.try_start(config).await.expect("it starts");
     let generation = stage(&cluster, &backup).await;
-    assert!(cluster.group(1).awaits_data(), "staging changes nothing");
+    assert!(cluster.group(1).needs_join_or_restore(), "staging changes nothing");
 
     cluster.group(1).commit_restore(generation).expect("it is staged");
     renew(&mut cluster, 1).await;

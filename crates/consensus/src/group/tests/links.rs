@@ -88,11 +88,11 @@ async fn an_isolated_leader_becomes_stale_while_the_others_stay_current() {
     for _ in 0..200 {
         sleep(Duration::from_millis(50)).await;
         for other in &others {
-            assert_eq!(cluster.group(*other).contact(), QuorumContact::Recent);
+            assert_eq!(cluster.group(*other).quorum_contact(), QuorumContact::Recent);
         }
     }
-    assert_eq!(cluster.group(leader).contact(), QuorumContact::Lost);
+    assert_eq!(cluster.group(leader).quorum_contact(), QuorumContact::Lost);
     cluster.net.heal();
     sleep(5 * BOUND).await;
-    assert_eq!(cluster.group(leader).contact(), QuorumContact::Recent);
+    assert_eq!(cluster.group(leader).quorum_contact(), QuorumContact::Recent);
 }

@@ -13,7 +13,7 @@ use holdfast_wire::pb::v1 as pb;
 use pb::order::Order;
 use tonic::Code;
 
-use super::{NO_CHANGE_MESSAGE, await_writer, numbered, scope};
+use super::{NO_CHANGE_MESSAGE, await_writer_switchover, numbered, scope};
 use crate::actions::{Kind, Plan, overrides, request_id};
 use crate::api::{Api, CONFIRMED, Problem, rpc};
 use crate::pages::ServiceData;
@@ -152,7 +152,7 @@ impl Transport for Calls {
         if let Some(request) = request {
             rpc!(self.api, overrides.switchover(request)).await?;
         }
-        await_writer(&self.api, &self.service, &pool).await
+        await_writer_switchover(&self.api, &self.service, &pool).await
     }
 }
 

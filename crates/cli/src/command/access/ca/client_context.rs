@@ -11,7 +11,7 @@ use crate::context;
 use crate::durable;
 use crate::failure::Failure;
 use crate::options::Options;
-use crate::refreshers::{EndpointMode, attach};
+use crate::refreshers::{EndpointDiscoveryMode, attach};
 use crate::survey::{MEMBER_TIMEOUT, fetch_cluster};
 
 /// Returns the API addresses from `--endpoint`. Without it, if the current context is of this
@@ -30,7 +30,7 @@ pub(super) async fn known_endpoints(options: &Options, cluster: &str) -> Vec<Str
     let mut endpoints = connection.members.clone();
     if let Ok(client) = Client::new(connection, RequestId(0), MEMBER_TIMEOUT)
         && let Ok(answer) =
-            fetch_cluster(&attach(client, options, EndpointMode::Seeds), false).await
+            fetch_cluster(&attach(client, options, EndpointDiscoveryMode::Seeds), false).await
     {
         let members = answer.value.members.into_iter().map(|member| member.api_address);
         let others: Vec<String> = members.filter(|one| !endpoints.contains(one)).collect();

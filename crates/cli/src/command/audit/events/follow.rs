@@ -19,7 +19,7 @@ use crate::exit::Exit;
 use crate::failure::{Failure, causes};
 use crate::output::{Format, json, note};
 use crate::session::{Outcome, Session};
-use crate::stale_reads::{await_member_lag, seek_quorum};
+use crate::stale_reads::{seek_quorum, wait_until_member_is_stale};
 
 /// How often in a row a broken stream is taken up again without a record in between.
 const MAX_RESUMPTIONS: u32 = 30;
@@ -122,13 +122,13 @@ async fn stream(
     let serial = certificate_serial(client);
     let mut renewed = pin!(await_certificate_renewal(serial.as_ref(), client));
     let opened = client.call("follow the audit chain", async |channel| {
-        // `await_member_lag` leaves a stale member, but only for one that has a quorum.
+        // `wait_until_member_is_stale` leaves a stale member, but only for one that has a quorum.
         let mut request = client.request(message.clone());
         request.metadata_mut().insert(ALLOW_STALE_METADATA, MetadataValue::from_static("true"));
         audit(channel).tail_records(request).await
     });
     let mut records = opened.await.map_err(Interrupted::Refused)?.value;
-    let mut behind = pin!(await_member_lag(client));
+    let mut behind = pin!(wait_until_member_is_stale(client));
     loop {
         let next = tokio::select! {
             biased;

@@ -16,7 +16,7 @@ use serde_json::json;
 
 use super::{read, refused, save};
 use crate::clock;
-use crate::context::{ContextTls, tls_files};
+use crate::context::{ContextTls, resolve_tls_files};
 use crate::failure::Failure;
 use crate::options::Options;
 use crate::output::{Page, shown};
@@ -48,7 +48,7 @@ pub(super) fn run(args: &SignArgs, session: &Session) -> Outcome {
         return Err(refused(ReportError::NoRecipe));
     }
     let ContextTls { ca: Some(ca), cert: Some(cert), key: Some(key) } =
-        tls_files(&session.options)?
+        resolve_tls_files(&session.options)?
     else {
         return Err(Failure::usage("signing requires a certificate, its key and its CA")
             .next("add --cert, --key and --ca, or specify a context file with --context FILE"));
@@ -84,7 +84,7 @@ pub(super) fn signer(
         Failure::error(format!("{name} is not a signature, or is damaged"))
             .next("specify a file written by `holdfast report sign`")
     })?;
-    let ca = tls_files(options)?.ca.ok_or_else(|| {
+    let ca = resolve_tls_files(options)?.ca.ok_or_else(|| {
         Failure::usage("no CA was given to verify the signer")
             .next("add --ca FILE, with the ca.pem of the cluster")
     })?;

@@ -21,7 +21,7 @@ use super::host::Host;
 use super::{CheckConfig, failed, progress, removal, zone};
 use crate::client::{Client, rpc};
 use crate::command::access::ca::{CERT_MODE, KEY_MODE};
-use crate::command::regions::await_host_placement;
+use crate::command::regions::await_host_in_region_group;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::output::{Page, note};
@@ -64,7 +64,7 @@ pub async fn run(args: &JoinClusterArgs, session: &Session, check: CheckConfig) 
     files.finish()?;
     third_region_notice(&seen, &host.region).iter().for_each(|text| progress(text));
     let lost_regions = super::restore::region(&args.restore, &files, &host, &seen, session).await?;
-    let of_region = await_host_placement(&client, &host.region, &host.name).await;
+    let of_region = await_host_in_region_group(&client, &host.region, &host.name).await;
 
     let voters = seen.members.iter().filter(|member| member.voter).count();
     let votes = seen.members.iter().any(|member| member.name == host.name && member.voter);

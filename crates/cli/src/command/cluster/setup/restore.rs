@@ -27,7 +27,7 @@ use crate::command::regions;
 use crate::failure::Failure;
 use crate::server_args::{InitArgs, RestoreArgs};
 use crate::session::{Outcome, Session};
-use crate::survey::awaits_data;
+use crate::survey::needs_join_or_restore;
 
 /// Runs `holdfast init --restore`.
 pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig) -> Outcome {
@@ -51,12 +51,13 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
         None => create(&files, &keys, &global.state, session, check).await?,
     };
     let host = Host::configured(&config, &args.host)?;
-    let is_ready =
-        |seen: &pb::GetClusterResponse| seen.quorum || awaits_data(seen) && files.is_unfinished();
+    let is_ready = |seen: &pb::GetClusterResponse| {
+        seen.quorum || needs_join_or_restore(seen) && files.is_unfinished()
+    };
     let seen = super::start(&files, &host.api.to_string(), session, is_ready).await?;
     let options = restore::Args::from(&args.restore);
     let client = || super::client(&files, session);
-    if awaits_data(&seen) {
+    if needs_join_or_restore(&seen) {
         session.out.aside(&restore::whole(&options, global, client()?, None).await?);
     } else if let Some(own) = seen.members.iter().find(|member| member.name == host.name)
         && let Some(report) =

@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::clock;
 use crate::command::backup::refused;
 use crate::failure::Failure;
-use crate::groups::{GroupFlagHint as _, GroupHints, in_all};
+use crate::groups::{GroupHints, RegionGroupAdvice as _, in_all};
 use crate::output::{Cell, Tone};
 
 /// The backups that the command line names, by group.

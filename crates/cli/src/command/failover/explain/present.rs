@@ -126,7 +126,8 @@ async fn read(
     let what = format!("explain service {id}");
     client.begin_again();
     let message = pb::GetServiceRequest { service: id.to_string(), ..Default::default() };
-    let entry = rpc!(read_without_warning(client, &what, stale), registry.get_service(message));
+    let entry =
+        rpc!(read_without_stale_warning(client, &what, stale), registry.get_service(message));
     let entry = entry.await?.0.service.unwrap_or_default();
     client.begin_again();
     let message = pb::GetStatusRequest {
@@ -134,7 +135,7 @@ async fn read(
         service: id.to_string(),
         ..Default::default()
     };
-    let all = rpc!(read_without_warning(client, &what, stale), status.get_status(message));
+    let all = rpc!(read_without_stale_warning(client, &what, stale), status.get_status(message));
     let (all, spec) = (all.await?.0, entry.spec.unwrap_or_default());
     let is_exclusive = spec.failover.as_ref().is_some_and(|rules| rules.exclusive.is_some());
     let is_withheld = match spec.dns.as_ref().filter(|dns| is_exclusive && !dns.external) {

@@ -1,7 +1,7 @@
 //! Shows the offline overrides that agents apply locally.
 
 use futures_util::future::join_all;
-pub(crate) use holdfast_client::reads::offline_state as state_of;
+pub(crate) use holdfast_client::reads::get_offline_overrides as state_of;
 use holdfast_failover::overrides::with_ticket;
 pub(crate) use holdfast_present::notices::offline_overrides as warnings;
 use holdfast_types::ServiceId;

@@ -29,7 +29,7 @@ pub(crate) async fn fetch(
         ..Default::default()
     };
     let answer =
-        rpc!(read_without_warning(client, what, false), overrides.preview_override(message));
+        rpc!(read_without_stale_warning(client, what, false), overrides.preview_override(message));
     answer.await.map(|(answer, _)| answer)
 }
 

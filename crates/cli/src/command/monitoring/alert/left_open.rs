@@ -15,7 +15,7 @@ pub(crate) async fn left_open(client: &Client, receiver: &ResourceName) -> Optio
     let what = "list notifications";
     let message = pb::ListNotificationsRequest::default();
     let answer =
-        rpc!(read_without_warning(client, what, false), alerts.list_notifications(message));
+        rpc!(read_without_stale_warning(client, what, false), alerts.list_notifications(message));
     let (answer, _) = answer.await.ok()?;
     warning(&answer.notifications, receiver)
 }

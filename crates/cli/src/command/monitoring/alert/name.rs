@@ -115,8 +115,10 @@ pub(super) async fn resolve_keys(
     let mut listed = Vec::new();
     if names.iter().any(AlertName::may_be_abbreviated) {
         let message = pb::ListAlertsRequest { ended: true, ..Default::default() };
-        let call =
-            rpc!(read_without_warning(client, "list alerts", stale), alerts.list_alerts(message));
+        let call = rpc!(
+            read_without_stale_warning(client, "list alerts", stale),
+            alerts.list_alerts(message)
+        );
         let has_only_keys = names.iter().all(|name| name.key().is_some());
         match Box::pin(call).await {
             Ok((response, _)) => listed = response.alerts,

@@ -49,8 +49,10 @@ async fn stored(id: &ServiceId, session: &Session, stale: bool) -> Result<Labels
     let client = session.client()?;
     let namespace = id.namespace().to_owned();
     let message = pb::GetStatusRequest { namespace, details: true, ..Default::default() };
-    let all =
-        rpc!(read_without_warning(client, "read the status", stale), status.get_status(message));
+    let all = rpc!(
+        read_without_stale_warning(client, "read the status", stale),
+        status.get_status(message)
+    );
     let (all, name) = (all.await?.0, id.to_string());
     let line = all.services.iter().find(|line| line.id == name);
     let details = details(line.ok_or_else(|| Failure::error("it was not found"))?)?;

@@ -49,7 +49,8 @@ pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
         polling.pause().await;
         client.begin_again();
         (answer, is_stale) =
-            rpc!(read_without_warning(client, what, false), plans.check_plans(message)).await?;
+            rpc!(read_without_stale_warning(client, what, false), plans.check_plans(message))
+                .await?;
     }
     let is_current = is_settled(&answer.checks, changed);
     let older = (!is_current).then(|| "a newer readiness check is in progress".to_owned());

@@ -13,7 +13,7 @@ use super::{StartArgs, fetch, follow, render, start};
 use crate::client::{Client, rpc};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::groups::GroupFlagHint as _;
+use crate::groups::RegionGroupAdvice as _;
 use crate::output::{GroupPart, Page, note};
 use crate::session::{Outcome, Session};
 

@@ -52,11 +52,13 @@ pub(super) async fn submit(
     if options.has_sessions && seen.quorum {
         match apply_in_agent(client, &what, documents, *options, &show).await {
             Some(report) if is_final_outcome(&report) => return Ok(report),
-            other => begun = other.filter(|report| !options.dry_run && may_have_written(report)),
+            other => {
+                begun = other.filter(|report| !options.dry_run && may_have_applied_changes(report))
+            }
         }
     }
     match holdfast_apply::apply(client, documents, *options, &show).await {
-        Ok(mut report) if !report.is_interrupted() || may_have_written(&report) => {
+        Ok(mut report) if !report.is_interrupted() || may_have_applied_changes(&report) => {
             if let Some(earlier) = begun {
                 let may_omit = options.prune.is_some() || report.failures().next().is_some();
                 if may_omit && earlier.failures().any(Failure::is_open) {
@@ -64,7 +66,7 @@ pub(super) async fn submit(
                         "the apply was resumed, so it may have changed more than it lists; see `holdfast audit tail`",
                     );
                 }
-                add_earlier_results(&mut report, earlier);
+                merge_previous_attempt(&mut report, earlier);
             }
             Ok(report)
         }
@@ -82,12 +84,12 @@ fn is_final_outcome(report: &Report) -> bool {
         && report.failures().all(|it| it.reason() != Some("QUOTA_RATE_LIMITED"))
 }
 
-fn may_have_written(report: &Report) -> bool {
+fn may_have_applied_changes(report: &Report) -> bool {
     report.documents.iter().flatten().any(Result::is_ok) || report.failures().any(Failure::is_open)
 }
 
 /// Adds the changes of an interrupted run that its repetition did not reach, or no longer found.
-fn add_earlier_results(report: &mut Report, earlier: Report) {
+fn merge_previous_attempt(report: &mut Report, earlier: Report) {
     for (result, written) in report.documents.iter_mut().zip(earlier.documents) {
         if result.is_none() {
             *result = written.filter(Result::is_ok);
@@ -119,7 +121,7 @@ mod tests {
         let earlier = pruning(&keys, vec![Some(Ok(Vec::new())), Some(Err(lost)), None]);
         let expected = earlier.surplus.clone();
         let mut report = pruning(&keys[1..], vec![Some(Ok(Vec::new())); 2]);
-        add_earlier_results(&mut report, earlier);
+        merge_previous_attempt(&mut report, earlier);
         assert_eq!(report.surplus, expected);
         assert_eq!(report.deletions, vec![Some(Ok(Vec::new())); 3]);
     }
@@ -132,7 +134,7 @@ mod tests {
         let earlier = Report { documents, ..Report::default() };
         let documents = vec![None, None, Some(Err(refused.clone()))];
         let mut report = Report { documents, ..Report::default() };
-        add_earlier_results(&mut report, earlier);
+        merge_previous_attempt(&mut report, earlier);
         assert_eq!(report.applied().len(), 1);
         assert_eq!(Vec::from_iter(report.failures()), [&refused]);
     }

@@ -10,50 +10,50 @@ use super::Source;
 
 /// A case in which Holdfast can reach another verdict than the source.
 #[derive(Debug, Serialize)]
-pub(super) struct Difference {
+pub(super) struct VerdictDifference {
     pub(super) services: Vec<String>,
     pub(super) reason: &'static str,
 }
 
-struct DifferenceRule {
+struct VerdictDifferenceRule {
     /// Takes a check, or a step of a transaction, as its manifest has it.
     affects: fn(&Value) -> bool,
     reason: &'static str,
 }
 
-const EVERY_SOURCE: &[DifferenceRule] = &[
-    DifferenceRule {
+const EVERY_SOURCE: &[VerdictDifferenceRule] = &[
+    VerdictDifferenceRule {
         affects: is_active_check,
         reason: "a quorum of observers decides, after `fall` consecutive failures",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: is_active_check,
         reason: "the result is unknown if the observer has no route to the target, or if the \
                  target is a loopback address and probe.allow_loopback is not set",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: is_http,
         reason: "requests use HTTP/1.1 and Holdfast's User-Agent, unless the check sets others",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| has_any_field(check, &["/tls", "/follow_redirects"]),
         reason: "TLS fails if the server has only CBC ciphers or a 1024-bit RSA key",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: reads_body,
         reason: "the body is decompressed and its charset is decoded; one that is longer than \
                  max_body_bytes can make the result unknown",
     },
-    DifferenceRule {
-        affects: has_pattern,
+    VerdictDifferenceRule {
+        affects: uses_pattern_matching,
         reason: "in a pattern, a byte that is not UTF-8 matches `.*`, but not a single `.`",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: can_lose_data_in_redirect,
         reason: "a redirect to another origin, even from HTTP to HTTPS, drops credentials, the \
                  body and most headers; give the check its final URL",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| {
             has_any_field(check, &["/proxy", "/oauth2"]) || has_client_certificate(check)
         },
@@ -62,32 +62,35 @@ const EVERY_SOURCE: &[DifferenceRule] = &[
     },
 ];
 
-const GATUS: &[DifferenceRule] = &[
-    DifferenceRule {
+const GATUS: &[VerdictDifferenceRule] = &[
+    VerdictDifferenceRule {
         affects: is_active_check,
         reason: "a failed connection always fails the check; Gatus passes it if all conditions \
                  hold, as `[STATUS] < 400` does",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| has_any_field(check, &["/max_header_latency"]),
         reason: "[RESPONSE_TIME] includes opening a connection; Gatus reuses connections",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| has_assertion_on(check, &["json ", "length "]),
         reason: "a condition on a JSON field fails if the body is not JSON; Gatus treats the \
                  field as absent",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| uses_operator(check, &[" < ", " <= ", " > ", " >= "]),
         reason: "`<` and `>` compare fractions, and fail on anything but a number; Gatus drops \
                  fractions, and treats other values as 0",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| assertions(check).any(|text| text.ends_with(" != null")),
         reason: "`has(…) == true` also fails on the string \"null\"",
     },
-    DifferenceRule { affects: uses_text_matching, reason: "`/` counts in pat(); Gatus ignores it" },
-    DifferenceRule {
+    VerdictDifferenceRule {
+        affects: uses_text_matching,
+        reason: "`/` counts in pat(); Gatus ignores it",
+    },
+    VerdictDifferenceRule {
         affects: |check| {
             has_assertion_on(check, &["answer "])
                 || (check["websocket"] == true && expects_reply(check))
@@ -96,44 +99,44 @@ const GATUS: &[DifferenceRule] = &[
     },
 ];
 
-const ASSUMED_SCRAPE_TIMEOUT: &DifferenceRule = &DifferenceRule {
+const ASSUMED_SCRAPE_TIMEOUT: &VerdictDifferenceRule = &VerdictDifferenceRule {
     affects: is_active_check,
     reason: "the exporter's timeout depends on Prometheus's scrape_timeout, which is assumed to \
              be 10s; pass yours with --scrape-timeout",
 };
 
-const BLACKBOX: &[DifferenceRule] = &[
-    DifferenceRule {
+const BLACKBOX: &[VerdictDifferenceRule] = &[
+    VerdictDifferenceRule {
         affects: |check| is_http(check) && !reads_body(check),
         reason: "without a condition on the body, a body that stalls or is cut off passes; the \
                  exporter fails it",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| has_assertion_on(check, &["header Content-Encoding contains "]),
         reason: "compression requires a Content-Encoding header; the exporter only requires a \
                  body that it can decompress",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| check["type"] == "tcp" && expects_reply(check),
         reason: "a line without a newline is matched once the server stops sending; the exporter \
              waits for the newline",
     },
-    DifferenceRule {
+    VerdictDifferenceRule {
         affects: |check| check["type"] == "dns" && check["transport"] != "tcp",
         reason: "a query whose answer is too large for UDP is repeated over TCP; the exporter \
                  tests the truncated answer",
     },
 ];
 
-const GDNSD: &[DifferenceRule] = &[DifferenceRule {
+const GDNSD: &[VerdictDifferenceRule] = &[VerdictDifferenceRule {
     affects: is_active_check,
     reason: "unhealthy endpoints are served only if all are down; by default, gdnsd serves them \
              once fewer than half are up",
 }];
 
 /// Returns the differences that can affect at least one of these Service manifests.
-pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
-    let specific: &[DifferenceRule] = match source {
+pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<VerdictDifference> {
+    let specific: &[VerdictDifferenceRule] = match source {
         Source::Gatus(_) => GATUS,
         Source::Blackbox { .. } => BLACKBOX,
         Source::Gdnsd(_) => GDNSD,
@@ -147,13 +150,13 @@ pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<Difference> {
         let names = affected.filter_map(|manifest| manifest["metadata"]["name"].as_str());
         let services: Vec<String> = names.map(str::to_owned).collect();
         if !services.is_empty() {
-            differences.push(Difference { services, reason: rule.reason });
+            differences.push(VerdictDifference { services, reason: rule.reason });
         }
     }
     differences
 }
 
-fn matches_rule(manifest: &Value, rule: &DifferenceRule) -> bool {
+fn matches_rule(manifest: &Value, rule: &VerdictDifferenceRule) -> bool {
     array_items(&manifest["spec"]["checks"]).any(|check| {
         let steps = array_items(&check["steps"]).chain(array_items(&check["cleanup"]));
         steps.chain([check]).any(rule.affects)
@@ -197,12 +200,12 @@ fn expects_reply(check: &Value) -> bool {
     array_items(&check["dialogue"]).any(|step| step.get("expect").is_some())
 }
 
-fn has_pattern(check: &Value) -> bool {
+fn uses_pattern_matching(check: &Value) -> bool {
     uses_operator(check, &[" matches ", " !matches "]) || expects_reply(check)
 }
 
 fn uses_text_matching(check: &Value) -> bool {
-    has_pattern(check)
+    uses_pattern_matching(check)
         || uses_operator(check, &[" contains ", " !contains "])
         || has_any_field(check, &["/expect/received"])
 }

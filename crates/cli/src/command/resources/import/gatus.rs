@@ -244,7 +244,7 @@ fn probe(entry: &Node, context: &Context<'_>) -> Result<(Target, Value), &'stati
     let name = target.scheme.as_str();
     let mut check = match name {
         "http" | "https" | "ws" | "wss" => http(entry, &target, context),
-        "dns" => json!({"name": name, "type": name, "query": query_name(entry),
+        "dns" => json!({"name": name, "type": name, "query": dns_query_name(entry),
             "record_type": entry.text("dns.query-type")}),
         "tcp" | "tls" | "udp" => {
             let send = body(entry, context);
@@ -300,7 +300,7 @@ fn probe(entry: &Node, context: &Context<'_>) -> Result<(Target, Value), &'stati
 }
 
 /// Returns the name of a DNS query. For PTR, Gatus also takes an IP address.
-fn query_name(entry: &Node) -> Option<String> {
+fn dns_query_name(entry: &Node) -> Option<String> {
     let name = entry.text("dns.query-name")?;
     Some(match (entry.text("dns.query-type"), name.parse::<IpAddr>()) {
         (Some("PTR"), Ok(address)) => hickory_proto::rr::Name::from(address).to_ascii(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use self::layout::{GeoRule, Layout, Member, PLUGINS, PoolOrder, resources};
+use self::layout::{GeoRule, Member, PLUGINS, PoolOrder, ResourceLayout, plugin_resources};
 use super::draft::{Draft, address};
 use super::names::{Names, slug};
 use super::request::{self, LONG_TIMEOUT};
@@ -26,7 +26,7 @@ pub(super) fn convert<'a>(documents: &[&'a Node]) -> Vec<Draft<'a>> {
             plugin.omit(format!("only these plugins are converted: {}", PLUGINS.join(", ")));
             continue;
         }
-        let resources = resources(plugin);
+        let resources = plugin_resources(plugin);
         if resources.is_empty() {
             plugin.omit("it has no resources, or they are in an included file, which is not read");
         }
@@ -44,7 +44,7 @@ fn service<'a>(
     plugins: &[&'a Node],
     types: &[&Node],
 ) -> Result<Draft<'a>, String> {
-    let mut layout = Layout::new(plugins);
+    let mut layout = ResourceLayout::new(plugins);
     let order = layout.add(&plugin.key, &[resource, plugin], "")?;
     if order.default.is_empty() {
         return Err("it has no datacenters".into());
@@ -80,7 +80,7 @@ fn service<'a>(
 }
 
 /// Returns the policy for datacenters; null if plain failover expresses it.
-fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: PoolOrder) -> Value {
+fn steering_policy(draft: &mut Draft<'_>, layout: &ResourceLayout<'_>, order: PoolOrder) -> Value {
     let then = layout.members.iter().any(|member| member.weight.is_some()).then_some("weighted");
     let mut pools = BTreeSet::new();
     let mut unweighted = layout.members.iter().filter(|member| member.weight.is_none());
@@ -111,7 +111,7 @@ fn steering_policy(draft: &mut Draft<'_>, layout: &Layout<'_>, order: PoolOrder)
 /// Returns the checks of the first addresses that are monitored.
 fn convert_checks(
     resource: &Node,
-    layout: &Layout<'_>,
+    layout: &ResourceLayout<'_>,
     types: &[&Node],
 ) -> Result<Vec<Value>, String> {
     let Some((_, names)) = layout.monitors.iter().find(|(_, names)| !names.is_empty()) else {

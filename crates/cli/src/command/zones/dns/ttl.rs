@@ -122,7 +122,7 @@ async fn lower(args: LowerArgs, session: &Session) -> Outcome {
     let order = set(&client, &service, to, args.lasting, &args.reason).await?;
     client.renew();
     let published_at = published(&client, &dns.name, order.index).await?;
-    let provider_ttl = await_providers(&client, &service).await?;
+    let provider_ttl = await_provider_ttl_ms(&client, &service).await?;
     let ttl = current(&client, &service).await?;
     let set_at = Timestamp(order.expires_at_ms).before(args.lasting);
     let mut safe_at = safe_at(&ttl, set_at, published_at);
@@ -183,7 +183,7 @@ pub(crate) async fn lower_for_cutover(
     let settings = leader_view(&client).await?.settings.unwrap_or_default();
     let floor = Duration::from_millis(settings.ttl_floor_ms);
     let (short, calm) = (short_ttl(dns, floor), calm_ttl(dns, floor));
-    await_providers(&client, id).await?;
+    await_provider_ttl_ms(&client, id).await?;
     // A longer TTL may still be cached, if the manifest was changed recently.
     let mut ttl = current(&client, id).await?;
     let mut safe = Timestamp(ttl.forgotten_at_ms);
@@ -193,7 +193,7 @@ pub(crate) async fn lower_for_cutover(
         client.begin_again();
         let published_at = published(&client, dns.name.as_str(), order.index).await?;
         let set_at = Timestamp(order.expires_at_ms).before(lasting);
-        await_providers(&client, id).await?;
+        await_provider_ttl_ms(&client, id).await?;
         ttl = current(&client, id).await?;
         safe = safe_at(&ttl, set_at, published_at);
         // An override that is left behind expires by itself, so this must not stop the cutover.
@@ -270,7 +270,7 @@ fn supersedes(new: &pb::Override, old: &pb::Override) -> bool {
 
 /// Waits until all DNS providers have the current answer, and returns their longest TTL in
 /// milliseconds, or 0 without a provider.
-async fn await_providers(client: &Client, service: &ServiceId) -> Result<u64, Failure> {
+async fn await_provider_ttl_ms(client: &Client, service: &ServiceId) -> Result<u64, Failure> {
     let deadline = tokio::time::Instant::now() + OVERDUE_AFTER;
     loop {
         client.begin_again();

@@ -61,7 +61,7 @@ async fn list(
 /// Moves a zone to another group, and waits until it has arrived.
 pub(crate) async fn run(args: &MoveArgs, session: &Session) -> Result<(), Failure> {
     let (zone, to) = (&args.zone, args.to.as_str());
-    let mover = Mover { client: session.client()?, args, unasked: Cell::new(Some(session)) };
+    let mover = ZoneMover { client: session.client()?, args, unasked: Cell::new(Some(session)) };
     if args.reclaim {
         if to != GLOBAL_NAME {
             return Err(Failure::usage("--reclaim can move a zone only to the global group")
@@ -91,7 +91,7 @@ pub(crate) async fn give_back(client: Client, zone: &str, dry_run: bool) -> Resu
     let zone = zone.parse().map_err(|why| Failure::error(format!("zone {zone}: {why}")))?;
     let to = GLOBAL_NAME.parse().expect("the name of the global group is a label");
     let args = MoveArgs { zone, to, dry_run, reclaim: false };
-    Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
+    ZoneMover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
 }
 
 /// Moves a zone to a region's group without asking, and waits for it.
@@ -101,17 +101,17 @@ pub(crate) async fn move_to_region_group(
     to: RegionName,
 ) -> Result<(), Failure> {
     let args = MoveArgs { zone, to, dry_run: false, reclaim: false };
-    Mover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
+    ZoneMover { client, args: &args, unasked: Cell::new(None) }.carry().await.map(drop)
 }
 
-struct Mover<'a> {
+struct ZoneMover<'a> {
     client: Client,
     args: &'a MoveArgs,
     /// Who is to confirm the first release.
     unasked: Cell<Option<&'a Session>>,
 }
 
-impl Mover<'_> {
+impl ZoneMover<'_> {
     /// Returns what the last owner says of the zone, and whether the zone had to move.
     async fn carry(&self) -> Result<(pb::ZoneOwnership, bool), Failure> {
         let (zone, to) = (&self.args.zone, self.args.to.as_str());

@@ -38,7 +38,7 @@ struct Condition<'a> {
 }
 
 /// The check that is being completed.
-struct Expected<'a> {
+struct CheckBuilder<'a> {
     scheme: &'a str,
     check: &'a mut Value,
     statuses: Vec<u16>,
@@ -69,7 +69,8 @@ pub(super) fn convert(
 ) -> Result<Implied, &'static str> {
     let (scheme, statuses) = (target.scheme.as_str(), (200..600).collect());
     let (has_domain, implied) = (target.host.parse::<IpAddr>().is_err(), Implied::default());
-    let mut expected = Expected { scheme, check, statuses, has_domain, implied, has_reply: false };
+    let mut expected =
+        CheckBuilder { scheme, check, statuses, has_domain, implied, has_reply: false };
     let mut lacks_status = false;
     for node in entry.items("conditions") {
         let text = node.value().unwrap_or_default();
@@ -80,7 +81,8 @@ pub(super) fn convert(
             operator,
             value,
         });
-        if condition.as_ref().is_some_and(|condition| condition.expects_outage(scheme)) {
+        if condition.as_ref().is_some_and(|condition| condition.expects_connection_failure(scheme))
+        {
             return Err("it expects the target to be unreachable; use a command check");
         }
         if condition.as_ref().and_then(|condition| expected.add(condition)).is_some() {
@@ -150,7 +152,7 @@ fn argument<'a>(text: &'a str, function: &str) -> Option<&'a str> {
 
 impl Condition<'_> {
     /// Returns `true` if only a failed connection meets the condition.
-    fn expects_outage(&self, scheme: &str) -> bool {
+    fn expects_connection_failure(&self, scheme: &str) -> bool {
         match (self.subject, self.operator, self.value) {
             ("[CONNECTED]", "==", "false") | ("[CONNECTED]", "!=", "true") => true,
             ("[STATUS]", "==", "0") => scheme.starts_with("http"),
@@ -231,7 +233,7 @@ impl Condition<'_> {
     }
 }
 
-impl Expected<'_> {
+impl CheckBuilder<'_> {
     /// Adds a condition; `None` if the check cannot express it.
     fn add(&mut self, condition: &Condition<'_>) -> Option<()> {
         let Condition { node, subject, operator, value } = *condition;

@@ -48,7 +48,7 @@ pub(super) fn order(
 }
 
 /// Returns the coordinates of the datacenters, if nothing else in the service orders them.
-pub(super) fn coordinates(map: &Node, is_alone: bool) -> Vec<(&str, [f64; 2])> {
+pub(super) fn datacenter_coordinates(map: &Node, is_alone: bool) -> Vec<(&str, [f64; 2])> {
     let Some(all) = map.at("auto_dc_coords") else { return Vec::new() };
     if !is_alone || map.texts("map.default").iter().any(|name| *name != "auto") {
         all.omit(

@@ -40,7 +40,7 @@ pub(super) struct PoolOrder {
 
 /// What has been found below one resource.
 #[derive(Default)]
-pub(super) struct Layout<'a> {
+pub(super) struct ResourceLayout<'a> {
     plugins: Vec<&'a Node>,
     datacenters: usize,
     pub(super) members: Vec<Member<'a>>,
@@ -51,7 +51,7 @@ pub(super) struct Layout<'a> {
     pub(super) coordinates: Vec<(&'a str, [f64; 2])>,
 }
 
-pub(super) fn resources(plugin: &Node) -> Vec<&Node> {
+pub(super) fn plugin_resources(plugin: &Node) -> Vec<&Node> {
     match plugin.key.as_str() {
         "metafo" | "geoip" => plugin.at("resources").into_iter().flat_map(members).collect(),
         _ => members(plugin).collect(),
@@ -75,7 +75,7 @@ fn nested_name(prefix: &str, name: &str) -> String {
     format!("{prefix} {name}").trim().to_owned()
 }
 
-impl<'a> Layout<'a> {
+impl<'a> ResourceLayout<'a> {
     pub(super) fn new(plugins: &[&'a Node]) -> Self {
         Self { plugins: plugins.to_vec(), ..Self::default() }
     }
@@ -144,7 +144,7 @@ impl<'a> Layout<'a> {
         let skips_first = is_set("skip_first");
         let order = geoip::order(map, &pools, skips_first);
         let is_alone = prefix.is_empty() && order.rules.is_empty() && !skips_first;
-        self.coordinates = geoip::coordinates(map, is_alone);
+        self.coordinates = geoip::datacenter_coordinates(map, is_alone);
         Ok(order)
     }
 
@@ -174,7 +174,7 @@ impl<'a> Layout<'a> {
         let plugin = plugin.strip_prefix('%').unwrap_or(inherited);
         let plugin =
             self.plugins.iter().copied().find(|it| it.key == plugin).ok_or_else(unknown)?;
-        let resource = resources(plugin).into_iter().find(|it| it.key == resource);
+        let resource = plugin_resources(plugin).into_iter().find(|it| it.key == resource);
         self.add(&plugin.key, &[resource.ok_or_else(unknown)?, plugin], &prefix)
     }
 
@@ -227,27 +227,32 @@ impl<'a> Layout<'a> {
         if plugin == "simplefo" {
             for role in ["primary", "secondary"] {
                 let node = family.at(role).ok_or("it needs a primary and a secondary address")?;
-                self.add_member(nested_name(prefix, role), prefix, node)?;
+                self.add_pool_member(nested_name(prefix, role), prefix, node)?;
             }
             return Ok(());
         }
         if family.peek().is_some() {
-            return self.add_member(pool("main"), "", family);
+            return self.add_pool_member(pool("main"), "", family);
         }
         for member in members(family) {
             if !member.is_map() {
-                self.add_member(pool("main"), prefix, member)?;
+                self.add_pool_member(pool("main"), prefix, member)?;
                 continue;
             }
             family.change("each DNS answer contains only one address of a group");
             for node in member.children() {
-                self.add_member(pool(&member.key), prefix, node)?;
+                self.add_pool_member(pool(&member.key), prefix, node)?;
             }
         }
         Ok(())
     }
 
-    fn add_member(&mut self, pool: String, prefix: &str, node: &'a Node) -> Result<(), String> {
+    fn add_pool_member(
+        &mut self,
+        pool: String,
+        prefix: &str,
+        node: &'a Node,
+    ) -> Result<(), String> {
         let (host, weight) = match node.children() {
             [host, weight] => (host.value(), weight.as_number()),
             _ => (node.value(), None),
