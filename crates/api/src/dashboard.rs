@@ -58,7 +58,7 @@ impl DashboardService for Dashboard {
             let mut response = search(&index, &searched, &searcher, &body, now, has_quorum)?;
             if let Some(source) = probes {
                 for found in &mut response.services {
-                    latency::add_recent_probes(&*source, &searched, found);
+                    latency::add_recent_probe_results(&*source, &searched, found);
                 }
             }
             response.features = body.with_features.then(|| features_in_use(&searched));
@@ -117,7 +117,7 @@ fn search(
         let id = entry.id.parse::<ServiceId>().ok();
         let status = id.as_ref().and_then(|id| view.services.get(id));
         pb::FoundService {
-            line: status.map(|status| lines.line_with_full_summary(status, true)),
+            line: status.map(|status| lines.service_line_with_full_summary(status, true)),
             uptime: id.and_then(|id| view.outages.get(&id)).map(|outages| uptime(outages, now)),
             ..Default::default()
         }

@@ -97,7 +97,7 @@ pub trait NodeFacts: Send + Sync + 'static {
     /// What never changes while it runs.
     fn identity(&self) -> NodeIdentity;
     /// Returns `true` if it has an xDS or decision listener.
-    fn serves_proxies(&self) -> bool {
+    fn has_proxy_listener(&self) -> bool {
         false
     }
     /// Its tasks.

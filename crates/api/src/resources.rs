@@ -97,10 +97,11 @@ impl Declarations {
     ) -> Result<(pb::ApplyResourceResponse, Vec<String>), Status> {
         let resource = self.validate_and_seal_resource(&call).await;
         let if_revision = call.body.if_revision;
-        let warn = |resource| provider_warnings::for_resource(&self.0.latest(), resource);
+        let warn = |resource| provider_warnings::warnings_for_resource(&self.0.latest(), resource);
         let mut provider_warnings = resource.as_ref().map(warn).unwrap_or_default();
         if let Ok(resource) = &resource {
-            provider_warnings.extend(share_warnings::for_resource(&self.0.latest(), resource));
+            provider_warnings
+                .extend(share_warnings::warnings_for_resource(&self.0.latest(), resource));
         }
         if call.body.validate_only {
             let index = self.0.read(call.within).await?.answers.index;

@@ -99,7 +99,7 @@ impl Registry {
             .map_err(with_id)?;
         let before =
             self.0.latest().zones.get(&zone.name).map_or(0, |stored| stored.0.records.len());
-        let removed_name_servers = at_length(|| removed_servers(&zone, &self.0.latest()));
+        let removed_name_servers = at_length(|| find_removed_name_servers(&zone, &self.0.latest()));
         let (index, revision, changed) = if call.body.validate_only {
             let if_revision = call.body.if_revision;
             let view = self.0.agreed(call.within).await?;
@@ -231,7 +231,7 @@ fn published_name_servers<'a>(view: &'a View, apex: &DnsName) -> &'a [NameServer
 }
 
 /// The name servers that a declaration removes or takes addresses from, with the addresses that go.
-fn removed_servers(zone: &Zone, view: &View) -> Vec<pb::NameServer> {
+fn find_removed_name_servers(zone: &Zone, view: &View) -> Vec<pb::NameServer> {
     if zone.primaries.is_some() {
         return Vec::new();
     }

@@ -112,7 +112,7 @@ pub(crate) async fn for_each_service(
     }
 }
 
-pub(crate) async fn query_access(
+pub(crate) async fn query_permission(
     client: &Client,
     verb: Verb,
     on: String,

@@ -79,7 +79,7 @@ async fn would_be_changed(
 
 /// Whether the caller may declare this. Errors: no member answers.
 async fn may_be_declared(client: &Client, on: String) -> Result<bool, Failure> {
-    match cluster::query_access(&client.apart(), Verb::Declare, on).await {
+    match cluster::query_permission(&client.apart(), Verb::Declare, on).await {
         Ok(answer) => Ok(answer.allowed),
         Err(failure) if failure.exit() == Exit::Unavailable => Err(failure),
         // Agents of earlier releases do not know the question.

@@ -83,7 +83,7 @@ pub(crate) async fn adapt(client: &Client, resource: &mut Resource) -> Option<St
         return None;
     }
     let place = format!("{}/{}", resource.spec.kind().noun(), resource.name);
-    let caller = cluster::query_access(client, Verb::Declare, place).await.ok()?.name;
+    let caller = cluster::query_permission(client, Verb::Declare, place).await.ok()?.name;
     let written = resource.spec.clone();
     let change = reduce(resource, stored.as_ref(), &caller)?;
     (resource.spec != written).then(|| format!("{}: {change}", resource.key()))

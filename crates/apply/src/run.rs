@@ -9,7 +9,7 @@ use tonic::Code;
 use uuid::Uuid;
 
 use crate::prune::{self, Surplus};
-use crate::send::{self, LocalRegistry, Pass};
+use crate::send::{self, LocalRegistry, SendOptions};
 use crate::validation::validate;
 use crate::warnings::warnings_of;
 use crate::{Applied, Report, Sent, bindings, client_for, evacuations, lints};
@@ -72,13 +72,13 @@ pub async fn apply(
             return Ok(report);
         }
         if report.failures().next().is_some() {
-            mark_successes_unsent(&mut report.documents);
-            mark_successes_unsent(&mut report.deletions);
+            mark_validated_documents_unsent(&mut report.documents);
+            mark_validated_documents_unsent(&mut report.deletions);
             return Ok(report);
         }
     }
     let progress = |done: usize| progress(Phase::Sending, done);
-    let pass = Pass {
+    let pass = SendOptions {
         condition: (if_revision, dry_run),
         session: None,
         registry: options.registry,
@@ -114,7 +114,7 @@ pub(crate) async fn send_and_prune(
     client: &Client,
     documents: &[Manifest],
     surplus: &Surplus,
-    pass: Pass<'_>,
+    pass: SendOptions<'_>,
 ) -> Report {
     let (_, validate_only) = pass.condition;
     let sent = send::all(client, documents, pass).await;
@@ -167,7 +167,7 @@ fn fail_results_with_warnings<T>(results: &mut [Sent<T>], warnings: impl Fn(&T) 
 }
 
 /// Marks what was only validated as not sent.
-fn mark_successes_unsent<T>(results: &mut [Sent<T>]) {
+fn mark_validated_documents_unsent<T>(results: &mut [Sent<T>]) {
     for sent in results {
         sent.take_if(|result| result.is_ok());
     }

@@ -48,7 +48,7 @@ pub trait LocalRegistry: std::fmt::Debug {
 
 /// One pass over the documents.
 #[derive(Clone, Copy)]
-pub(crate) struct Pass<'a> {
+pub(crate) struct SendOptions<'a> {
     pub(crate) condition: Condition,
     /// Set if the pass is a validation, which continues after a refusal.
     pub(crate) session: Option<Session>,
@@ -61,7 +61,7 @@ pub(crate) struct Pass<'a> {
 pub(crate) async fn all(
     client: &Client,
     documents: &[Manifest],
-    pass: Pass<'_>,
+    pass: SendOptions<'_>,
 ) -> Vec<Sent<Applied>> {
     let mut skipped_windows: Vec<String> = Vec::new();
     let mut sent: Vec<Sent<Applied>> = Vec::with_capacity(documents.len());
@@ -108,9 +108,9 @@ async fn send_to_owning_group(
     document: &Manifest,
     index: &DocumentIndex<'_>,
     part: usize,
-    pass: Pass<'_>,
+    pass: SendOptions<'_>,
 ) -> Result<Applied, Failure> {
-    let Pass { condition, mut session, .. } = pass;
+    let SendOptions { condition, mut session, .. } = pass;
     if matches!(document, Manifest::Resource(_))
         && let Some(kept) = Box::pin(keep_regional(client, document, part, condition)).await?
     {
@@ -410,10 +410,14 @@ async fn service(
     let with_manifest_key =
         |failure: Failure| failure.rename_field(|field| manifest_field_path(service, field));
     let response = answer.await.map_err(with_manifest_key)?.value;
-    Ok(service_result(client, service, response))
+    Ok(applied_service_result(client, service, response))
 }
 
-fn service_result(client: &Client, service: &Service, answer: pb::ApplyServiceResponse) -> Applied {
+fn applied_service_result(
+    client: &Client,
+    service: &Service,
+    answer: pb::ApplyServiceResponse,
+) -> Applied {
     let floor = Floor::Set(Duration::from_millis(answer.ttl_floor_ms));
     let mut warnings = lints::of_service(service, floor, crate::now());
     warnings.extend(lints::gone(&service.id, &answer.endpoints_gone));

@@ -24,7 +24,7 @@ const MOST_STEPS: usize = 8;
 /// A client, with time of its own, of the group that takes one of these documents.
 pub fn client_for(client: &Client, document: &Manifest, all: &[Manifest]) -> Client {
     let find = |key: &DeclarationKey| all.iter().find(|other| key_of(other) == *key);
-    client_for_object(client, document, object_of(document, &find))
+    client_routed_to_object(client, document, object_of(document, &find))
 }
 
 /// The documents of a run, indexed when the first reference among them is followed.
@@ -42,7 +42,7 @@ impl<'a> DocumentIndex<'a> {
 
     /// As [`client_for`], without searching all documents.
     pub fn client_for(&self, client: &Client, document: &Manifest) -> Client {
-        client_for_object(client, document, object_of(document, &|key| self.get(key)))
+        client_routed_to_object(client, document, object_of(document, &|key| self.get(key)))
     }
 
     fn get(&self, key: &DeclarationKey) -> Option<&'a Manifest> {
@@ -51,7 +51,7 @@ impl<'a> DocumentIndex<'a> {
     }
 }
 
-fn client_for_object(client: &Client, document: &Manifest, object: Option<String>) -> Client {
+fn client_routed_to_object(client: &Client, document: &Manifest, object: Option<String>) -> Client {
     let aimed = client.apart().about(object);
     match document {
         Manifest::Service(service) => aimed.declaring(&service.id),

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use crate::order::references;
 use crate::prune::Surplus;
 use crate::run::send_and_prune;
-use crate::send::{self, Pass};
+use crate::send::{self, SendOptions};
 use crate::{Options, Report, Sent};
 
 /// The number of records from which a zone may need the client's whole timeout.
@@ -95,7 +95,7 @@ pub(crate) async fn validate(
         if !has_large_zone {
             agent.hurry(share + 2 * client.leeway());
         }
-        let pass = Pass {
+        let pass = SendOptions {
             condition: (options.if_revision, true),
             session: Some(session),
             registry: options.registry,
@@ -117,8 +117,8 @@ pub(crate) async fn validate(
             if is_silent {
                 report = explained.unwrap_or(report);
             }
-            mark_failures_unwritten(&mut report.documents);
-            mark_failures_unwritten(&mut report.deletions);
+            clear_unknown_outcome_flags(&mut report.documents);
+            clear_unknown_outcome_flags(&mut report.deletions);
             return report;
         }
         if !is_silent {
@@ -129,7 +129,7 @@ pub(crate) async fn validate(
 }
 
 /// A dry run without a response has changed nothing either.
-fn mark_failures_unwritten<T>(results: &mut [Sent<T>]) {
+fn clear_unknown_outcome_flags<T>(results: &mut [Sent<T>]) {
     for failure in results.iter_mut().flatten().filter_map(|result| result.as_mut().err()) {
         *failure = failure.clone().open(false);
     }

@@ -170,7 +170,7 @@ impl AuditLog {
             self.store().allow_segments();
         }
         if version >= AUDIT_PACKING {
-            self.store().allow_packing();
+            self.store().enable_record_packing();
         }
     }
 
@@ -185,7 +185,7 @@ impl AuditLog {
     pub fn close_idle_segments(&self) {
         // On a full disk they could not be opened again.
         if self.health() == Health::Writable {
-            self.store().close_idle();
+            self.store().close_idle_segments();
         }
     }
 

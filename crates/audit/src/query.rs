@@ -82,7 +82,7 @@ impl Filter {
 }
 
 /// Returns a stub as a total of one pruned record; `None` for any other record.
-pub(crate) fn stub_as_pruned_total(record: &Record) -> Option<PrunedClass> {
+pub(crate) fn pruned_count_for_record(record: &Record) -> Option<PrunedClass> {
     let Event::RecordPruned { class, .. } = record.content.event else { return None };
     Some(PrunedClass { class, records: 1, through: record.content.at })
 }
@@ -150,7 +150,7 @@ impl AuditLog {
                     page.records.push(record);
                 }
                 Some(record) => {
-                    if let Some(stub) = stub_as_pruned_total(&record)
+                    if let Some(stub) = pruned_count_for_record(&record)
                         && query.filter.covers(&record)
                     {
                         stub.add_to(&mut page.pruned);

@@ -324,7 +324,7 @@ impl Writer {
     fn write(&self, stage: &Stage) -> Result<(), StoreError> {
         if stage.prunings.is_empty() && stage.waited_from.is_none() {
             self.store.write(&stage.puts, &stage.position.encode())?;
-            self.store.index_appended(&stage.appended);
+            self.store.index_appended_records(&stage.appended);
         } else {
             let old_mark = self.position.encode();
             self.store.write(&stage.puts, &old_mark)?;

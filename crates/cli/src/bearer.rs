@@ -83,7 +83,7 @@ pub(crate) fn provider_failure(what: &str, error: &OidcError) -> Failure {
 }
 
 /// Converts the error of a token refresh. Unless it is temporary, the user needs a new login.
-fn refresh_failure(error: &OidcError) -> Failure {
+fn token_refresh_error(error: &OidcError) -> Failure {
     let failure = provider_failure("refresh your login", error);
     if error.temporary { failure } else { failure.also("run `holdfast login`") }
 }
@@ -183,7 +183,7 @@ async fn refreshed(logins: Logins, old: Login) -> Result<Login, Failure> {
     let token = login.tokens.refresh_token.as_deref();
     let token = token.ok_or_else(|| ended("your login has expired"))?;
     let tokens = provider(&login.provider).refresh(&login.provider.client(), token).await;
-    login.renew(tokens.map_err(|error| refresh_failure(&error))?);
+    login.renew(tokens.map_err(|error| token_refresh_error(&error))?);
     check_token_size(&login.tokens.bearer())?;
     logins.save(&login)?;
     Ok(login)

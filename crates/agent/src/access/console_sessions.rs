@@ -31,7 +31,7 @@ impl ConsoleSessions {
     }
 
     /// Returns the keys with which all agents seal and open sessions.
-    pub(crate) fn shared_keys(&self) -> Vec<[u8; KEY_LENGTH]> {
+    pub(crate) fn shared_encryption_keys(&self) -> Vec<[u8; KEY_LENGTH]> {
         if !self.are_shared() {
             return Vec::new();
         }

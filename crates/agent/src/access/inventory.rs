@@ -26,7 +26,7 @@ const MAX_CHAINS_PER_CHECK: usize = 32;
 /// Starts the reporting task.
 pub(super) fn begin(tasks: &Tasks, group: &Group, tls: ServerTls) {
     tasks.run("certificate-inventory", (group.clone(), tls), |(group, tls)| async move {
-        let mut reporter = InventoryReporter::default();
+        let mut reporter = CertificateInventoryReporter::default();
         loop {
             sleep(CHECK_EVERY).await;
             if group.logic_version() >= CREDENTIAL_INVENTORY {
@@ -37,14 +37,14 @@ pub(super) fn begin(tasks: &Tasks, group: &Group, tls: ServerTls) {
 }
 
 #[derive(Default)]
-struct InventoryReporter {
+struct CertificateInventoryReporter {
     /// The trusted CAs.
     roots: Vec<CertificateFacts>,
     /// When each serial was last verified against `roots`, and compared with the inventory.
     verified: BTreeMap<String, Instant>,
 }
 
-impl InventoryReporter {
+impl CertificateInventoryReporter {
     async fn report(&mut self, group: &Group, tls: &ServerTls) {
         let Some(material) = tls.material() else { return };
         if self.roots != material.authorities() {
@@ -53,9 +53,9 @@ impl InventoryReporter {
         let known = group.view().borrow().credentials.clone();
         let mut sightings = tls.seen_certificates();
         sightings.retain(|one| !tls.is_certificate_revoked(one.certificate()));
-        let certificates = self.unrecorded_entries(&sightings, &known, group.time());
+        let certificates = self.unrecorded_certificates(&sightings, &known, group.time());
         // One agent decides, because their CA files differ during a rotation.
-        let untrusted = if is_leader(group) { self.untrusted_roots(&known) } else { Vec::new() };
+        let untrusted = if is_leader(group) { self.untrusted_root_cas(&known) } else { Vec::new() };
         if certificates.is_empty() && untrusted.is_empty() {
             return;
         }
@@ -68,7 +68,7 @@ impl InventoryReporter {
     }
 
     /// Returns the entries that the inventory lacks, or has in an outdated form.
-    fn unrecorded_entries(
+    fn unrecorded_certificates(
         &mut self,
         sightings: &[Sighting],
         known: &Credentials,
@@ -106,7 +106,7 @@ impl InventoryReporter {
         entries
     }
 
-    fn untrusted_roots(&self, known: &Credentials) -> Vec<String> {
+    fn untrusted_root_cas(&self, known: &Credentials) -> Vec<String> {
         let mut roots: BTreeSet<&String> =
             known.certificates.values().map(|one| &one.root).collect();
         for trusted in &self.roots {

@@ -117,7 +117,7 @@ impl AuditScrubber {
             sleep(if next.is_some() { STEP_PAUSE } else { INDEX_INTERVAL }).await;
             if next.is_none() {
                 // Searches need the index under sustained load too.
-                let _ = timeout(INDEX_INTERVAL, self.await_end_of_burst()).await;
+                let _ = timeout(INDEX_INTERVAL, self.await_low_append_rate()).await;
             }
             let audit = self.audit.clone();
             let step = move || {
@@ -132,7 +132,7 @@ impl AuditScrubber {
     }
 
     /// Waits until few records arrive, which leaves the CPU to a mass failover.
-    async fn await_end_of_burst(&self) {
+    async fn await_low_append_rate(&self) {
         loop {
             let before = self.audit.head().length;
             sleep(BURST_WINDOW).await;

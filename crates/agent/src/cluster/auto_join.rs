@@ -73,7 +73,7 @@ async fn next_step<'a>(
     if group.read_newest(|state| state.snapshot().membership.is_former(id)) {
         return Some((token, None));
     }
-    if group.read_newest(|state| vote_awaits_other_regions(state.snapshot(), token)) {
+    if group.read_newest(|state| is_promotion_waiting_for_other_regions(state.snapshot(), token)) {
         return None;
     }
     if let Some(member) = member {
@@ -94,7 +94,7 @@ async fn next_step<'a>(
 }
 
 /// Whether placement forbids a member's vote, and hosts that are still to join may change that.
-fn vote_awaits_other_regions(state: &Snapshot, token: &JoinToken) -> bool {
+fn is_promotion_waiting_for_other_regions(state: &Snapshot, token: &JoinToken) -> bool {
     let is_forbidden = |one: &JoinToken| state.membership.forbids_vote(one.id, state.logic_version);
     let is_coming =
         |one: &JoinToken| one.claim.is_some() && one.invitation.voter && !is_forbidden(one);

@@ -18,7 +18,7 @@ pub(crate) fn lacks_spare_voter(
     alert_fires: bool,
 ) -> bool {
     let timeout = if alert_fires { STILL_LOST_AFTER } else { LOST_AFTER };
-    let view = voter_view(status, agents);
+    let view = collect_voter_status(status, agents);
     let margin = view.margin(timeout);
     view.is_from_leader
         && view.voters.iter().any(|voter| voter.is_unresponsive(timeout))
@@ -27,10 +27,10 @@ pub(crate) fn lacks_spare_voter(
 
 /// Returns how many more voters may fail, or -1 without a quorum.
 pub(crate) fn quorum_margin(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>) -> i32 {
-    voter_view(status, agents).margin(LOST_AFTER).spare()
+    collect_voter_status(status, agents).margin(LOST_AFTER).spare()
 }
 
-fn voter_view(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>) -> VoterView {
+fn collect_voter_status(status: &GroupStatus, agents: &BTreeMap<AgentId, Agent>) -> VoterView {
     let voter = |member: &MemberStatus| Voter {
         id: member.id,
         is_leader: status.leader == Some(member.id),

@@ -179,7 +179,7 @@ impl RawPeopleIssuer {
             issuer: validate_issuer_url(self.issuer.ok_or_else(|| missing("issuer"))?)?,
             client_id: word("client_id", self.client_id.ok_or_else(|| missing("client_id"))?)?,
             client_secret: self.client_secret.map(check_public_client_secret).transpose()?,
-            redirect_uri: self.redirect_uri.map(redirect_uri).transpose()?,
+            redirect_uri: self.redirect_uri.map(validate_redirect_uri).transpose()?,
             scopes: scopes.into_iter().map(|it| word("scopes", it)).collect::<Result<_, _>>()?,
             exact_scopes: self.exact_scopes.unwrap_or(false),
             prompt: self.prompt.map(|text| word("prompt", text)).transpose()?,
@@ -253,7 +253,7 @@ fn check_public_client_secret(text: String) -> Result<String, Problem> {
     Ok(text)
 }
 
-fn redirect_uri(text: String) -> Result<String, Problem> {
+fn validate_redirect_uri(text: String) -> Result<String, Problem> {
     match loopback_address(&text) {
         Some(_) => word("redirect_uri", text),
         None => Err(problem("redirect_uri", "write a URL such as http://127.0.0.1/callback")),

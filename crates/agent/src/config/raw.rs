@@ -404,14 +404,17 @@ impl RawNode {
             roles,
             data_dir,
             pages_dir,
-            public_addresses: public_addresses("node.public_addresses", self.public_addresses)?,
+            public_addresses: validate_public_addresses(
+                "node.public_addresses",
+                self.public_addresses,
+            )?,
             user: self.user,
             group: self.group,
         })
     }
 }
 
-fn public_addresses(key: &str, all: Vec<IpAddr>) -> Result<Vec<IpAddr>, Problem> {
+fn validate_public_addresses(key: &str, all: Vec<IpAddr>) -> Result<Vec<IpAddr>, Problem> {
     let most = holdfast_types::spec::NameServer::MAX_AGENT_ADDRESSES;
     if all.len() > most || all.iter().any(|one| one.is_unspecified() || one.is_multicast()) {
         return Err(problem(key, format!("give at most {most} unicast addresses")));
@@ -463,7 +466,7 @@ impl RawCluster {
             if members.iter().any(|member| member.peer == peer) {
                 return Err(problem(&key, format!("the address {peer} is used twice")));
             }
-            public_addresses(&format!("{key}.public_addresses"), raw.public_addresses)?;
+            validate_public_addresses(&format!("{key}.public_addresses"), raw.public_addresses)?;
             members.push(InitialMember {
                 id: AgentId(place as u64 + 1),
                 name,

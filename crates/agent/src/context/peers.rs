@@ -42,7 +42,7 @@ impl Peers {
     /// Returns `true` if a member has stopped reporting, or a drill has isolated or stopped it.
     ///
     /// Calls to such a member try to connect one after another, so even refusals add up to seconds.
-    pub(crate) fn is_absent(&self, member: AgentId) -> bool {
+    pub(crate) fn is_presumed_unreachable(&self, member: AgentId) -> bool {
         let view = self.group.view();
         let view = view.borrow();
         view.agents.get(&member).is_some_and(|agent| agent.observer && agent.heard.is_none())

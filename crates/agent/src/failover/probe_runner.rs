@@ -80,7 +80,7 @@ impl ProbeRunner {
     }
 
     /// Returns `true` if a probe of a target that began within the last `span` has passed.
-    pub(crate) fn has_passed_within(&self, target: &Target, span: Duration) -> bool {
+    pub(crate) fn has_successful_probe_within(&self, target: &Target, span: Duration) -> bool {
         self.digest.last_pass(target).is_some_and(|at| self.clock.now().since(at) <= span)
     }
 

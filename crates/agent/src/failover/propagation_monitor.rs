@@ -210,8 +210,11 @@ impl PropagationSource for PropagationMonitor {
     async fn sample(&self, lookup: Lookup, zone: &Zone) -> PropagationResults {
         let lookup = self.with_servers(lookup, zone).await;
         // Waiting for an absent agent would count as propagation time.
-        let (absent, present): (Vec<_>, _) =
-            self.peers.others().into_iter().partition(|peer| self.peers.is_absent(*peer));
+        let (absent, present): (Vec<_>, _) = self
+            .peers
+            .others()
+            .into_iter()
+            .partition(|peer| self.peers.is_presumed_unreachable(*peer));
         let mut results = self.collect_resolver_answers(present, &lookup, SAMPLE_LIMIT).await;
         results.silent.extend(absent.into_iter().map(|peer| self.name_of(peer)));
         results

@@ -28,7 +28,7 @@ use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 pub(crate) use self::clients::ProviderClients;
-use self::clients::{ProviderRevision, VoterRelays, resource_key};
+use self::clients::{ProviderRequestRelays, ProviderRevision, provider_resource_key};
 use crate::context::peers::Peers;
 use crate::context::{AgentContext, leads};
 
@@ -140,7 +140,8 @@ impl ProviderSync {
     ) {
         let mut former = std::mem::take(running);
         for (name, spec) in DnsProvider::all(&view.resources) {
-            let index = view.resources.get(&resource_key(name)).map_or(0, |state| state.revision);
+            let index =
+                view.resources.get(&provider_resource_key(name)).map_or(0, |state| state.revision);
             let scope = ReconcilerScope {
                 term,
                 revision: (name.clone(), index),
@@ -207,8 +208,11 @@ impl ProviderSync {
         route: &watch::Sender<Option<AgentId>>,
     ) -> Result<Infallible, String> {
         let client = self.clients.get(&scope.revision).await?;
-        let voters =
-            VoterRelays { group: &self.group, peers: &self.peers, revision: &scope.revision };
+        let voters = ProviderRequestRelays {
+            group: &self.group,
+            peers: &self.peers,
+            revision: &scope.revision,
+        };
         let router = Router::new(&*client, &voters, route);
         router.reconcile(&scope.spec, &self.clients.config.cluster.id, desired, status).await
     }

@@ -74,7 +74,7 @@ pub(crate) async fn serve(Path(file): Path<String>) -> Result<&'static str, Stat
 }
 
 /// Returns the URL of the published manual, or else that of `listen.runbooks`.
-pub(crate) fn configured_url(config: &AgentConfig) -> Option<String> {
+pub(crate) fn runbook_base_url(config: &AgentConfig) -> Option<String> {
     config.cluster.manual.clone().or_else(|| manual_url(config.listen.runbooks, config.listen.peer))
 }
 

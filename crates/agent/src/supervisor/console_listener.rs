@@ -112,7 +112,7 @@ impl ConsoleListener {
         };
         let sessions = self.sessions.clone();
         let api = Arc::new(sessions.api.channel());
-        let keys = move || sessions.shared_keys();
+        let keys = move || sessions.shared_encryption_keys();
         let pages = Pages::with_session_keys(api, self.config.grafana.clone(), keys);
         SharedConsole::with_session_backend(config, pages, self.sessions.clone())
     }

@@ -103,10 +103,14 @@ impl PeerRouter {
         self.feed.get().ok_or_else(starting)?.handle(message).await
     }
 
-    async fn relay(&self, sender: &Sender, message: &Message) -> Result<Bytes, PeerRefusal> {
+    async fn relay_provider_request(
+        &self,
+        sender: &Sender,
+        message: &Message,
+    ) -> Result<Bytes, PeerRefusal> {
         self.check(sender, message)?;
         let starting = || PeerRefusal::new(RefusalReason::StartingUp, "the agent is starting");
-        self.providers.get().ok_or_else(starting)?.relay(message).await
+        self.providers.get().ok_or_else(starting)?.relay_provider_request(message).await
     }
 
     fn check(&self, sender: &Sender, message: &Message) -> Result<&Parts, PeerRefusal> {
@@ -167,7 +171,7 @@ impl PeerHandler for PeerRouter {
                     of_drill(&self.check(sender, &message)?.drilling, &message).await
                 }
                 MessageKind::Lane | MessageKind::Applied => self.of_feed(sender, &message).await,
-                MessageKind::ProviderRequest => self.relay(sender, &message).await,
+                MessageKind::ProviderRequest => self.relay_provider_request(sender, &message).await,
                 MessageKind::Report => {
                     let parts = self.check(sender, &message)?;
                     let bulletin = Bulletin::decode(&message.body).map_err(malformed)?;

@@ -281,7 +281,7 @@ impl NodeFacts for AgentFacts {
         Some(Arc::new(self.waits()?))
     }
 
-    fn serves_proxies(&self) -> bool {
+    fn has_proxy_listener(&self) -> bool {
         self.config().has_integrations()
     }
 
@@ -404,7 +404,7 @@ impl NodeFacts for AgentFacts {
     }
 
     fn manual(&self) -> Option<String> {
-        runbooks::configured_url(self.config())
+        runbooks::runbook_base_url(self.config())
     }
 
     fn changes_refused(&self) -> Option<String> {

@@ -239,7 +239,7 @@ impl RunningAgent {
             probing.clone(),
             cut,
         );
-        drilling.allow_dns_stops(&tasks, seams.answers.clone());
+        drilling.start_dns_outage_injector(&tasks, seams.answers.clone());
         switchboard.connect(Parts {
             hub: hub.clone(),
             confirm: probing.clone(),

@@ -71,7 +71,7 @@ fn figures_of(
         let (attained, window) = (objective.attainment(span, now), format!(",window=\"{window}\""));
         figures.push((COVERAGE, window.clone(), Some(attained.adjusted.coverage)));
         if slo.labels.contains_key(Slo::SLA_LABEL) {
-            let at_risk = u8::from(is_budget_at_risk(objective, &attained, now));
+            let at_risk = u8::from(is_error_budget_at_risk(objective, &attained, now));
             figures.push((AT_RISK_GAUGE, window.clone(), Some(f64::from(at_risk))));
         }
         for (figure, of) in [("raw", &attained.raw), ("adjusted", &attained.adjusted)] {
@@ -84,7 +84,7 @@ fn figures_of(
 }
 
 /// Whether the budget runs out within a window, at the last hour's rate or at the average rate.
-fn is_budget_at_risk(objective: &Objective, attained: &Attainment, now: Timestamp) -> bool {
+fn is_error_budget_at_risk(objective: &Objective, attained: &Attainment, now: Timestamp) -> bool {
     let Attainment { window, adjusted, .. } = *attained;
     let has_average = !objective.terms.counts_events() && adjusted.total >= MIN_FORECAST_DATA;
     let expected = adjusted.bad / adjusted.total * window.until.since(now).as_secs_f64();

@@ -50,7 +50,7 @@ impl Access {
 
 impl AccessLayer {
     /// Returns `true` if the global group's layer would pass a change to the handler of `path`.
-    pub(crate) fn allows_change(&self, caller: &mut Caller, path: &str) -> bool {
+    pub(crate) fn allows_write_request(&self, caller: &mut Caller, path: &str) -> bool {
         let need = Need::of(path);
         self.0.check_agent(&caller.actor, need, path).is_ok()
             && matches!(self.0.decide(caller, need, path), Decision::Allowed)

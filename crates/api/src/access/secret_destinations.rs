@@ -44,7 +44,7 @@ pub(crate) async fn check(
         return Ok(());
     }
     let result = match view.rights.require(actor, &Ask::to_declare("service", &declared.id)) {
-        Ok(_) => check_destinations_in_view(&view, &context.deps.sealer, actor, declared),
+        Ok(_) => authorize_secret_destinations(&view, &context.deps.sealer, actor, declared),
         Err(denied) => Err(denied.into()),
     };
     if let Err(refusal) = &result {
@@ -53,7 +53,7 @@ pub(crate) async fn check(
     result
 }
 
-fn check_destinations_in_view(
+fn authorize_secret_destinations(
     view: &View,
     sealer: &Sealer,
     actor: &Actor,

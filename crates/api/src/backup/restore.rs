@@ -44,7 +44,7 @@ fn unfit(reason: &'static str, problem: String, next_step: &str) -> Refusal {
 
 impl Restores {
     /// Confirms with a quorum that the state is current, unless there is no group yet.
-    async fn current_index(&self, within: Duration) -> Result<u64, Refusal> {
+    async fn confirmed_log_index(&self, within: Duration) -> Result<u64, Refusal> {
         if self.0.deps.agreement.can_restore_without_quorum() {
             return Ok(0);
         }
@@ -130,7 +130,7 @@ impl RestoreService for Restores {
         let first = body.message().await?.unwrap_or_default();
         let head = first.head.ok_or_else(|| Refusal::field("head", "it is missing"))?;
         self.check_head(&head)?;
-        let index = self.current_index(within).await?;
+        let index = self.confirmed_log_index(within).await?;
         let after = head.audit_after.map(Head::from_proto).transpose().map_err(Refusal::from)?;
         let place = |pb::RestorePlace { generation, at_ms, index, term }| RestorePlace {
             generation,
@@ -159,7 +159,7 @@ impl RestoreService for Restores {
         request: Request<pb::CommitRestoreRequest>,
     ) -> Result<Response<pb::CommitRestoreResponse>, Status> {
         let call = Call::of(request)?;
-        let index = self.current_index(call.within).await?;
+        let index = self.confirmed_log_index(call.within).await?;
         self.0.deps.restorer.commit(call.body.generation).map_err(Refusal::from)?;
         Ok(at(index, pb::CommitRestoreResponse {}))
     }

@@ -60,7 +60,7 @@ pub(super) async fn collect(
 }
 
 /// Adds this agent's own probes to a search result, so that a list of services needs no call to a peer.
-pub(super) fn add_recent_probes(
+pub(super) fn add_recent_probe_results(
     source: &dyn LatencySource,
     view: &View,
     found: &mut pb::FoundService,

@@ -50,7 +50,7 @@ pub(super) async fn keep_alive(
         // This agent may not have applied the registration yet.
         view = context.linearizable_view(call.within).await?;
     }
-    require_report_permission(context, &view, actor, &id, "KeepAlive")?;
+    require_health_report_permission(context, &view, actor, &id, "KeepAlive")?;
     let (status, lease_id) = find_lease(&view, actor, &id, &endpoint)?;
     // The heartbeat goes first, so that a slow log cannot make it late.
     report_health(context, &status.spec, &endpoint, call.body.unhealthy).await?;
@@ -66,12 +66,12 @@ pub(super) async fn keep_alive(
     if call.body.unhealthy {
         require_heartbeat_check(&status.spec)?;
     }
-    let keep_alive_ms = interval_ms(&status.spec, ttl);
+    let keep_alive_ms = keep_alive_interval_ms(&status.spec, ttl);
     Ok(at(view.answers.index, pb::KeepAliveResponse { keep_alive_ms }))
 }
 
 /// Checks the permission `report` before a handler reveals anything about a service.
-pub(super) fn require_report_permission(
+pub(super) fn require_health_report_permission(
     context: &Context,
     view: &View,
     actor: &Actor,
@@ -123,7 +123,7 @@ pub(super) fn require_heartbeat_check(service: &Service) -> Result<(), Refusal> 
 }
 
 /// Returns the time between keep-alives that satisfies the lease and every heartbeat check.
-pub(super) fn interval_ms(service: &Service, ttl: Duration) -> u32 {
+pub(super) fn keep_alive_interval_ms(service: &Service, ttl: Duration) -> u32 {
     let shortest = heartbeat_checks(service).map(|(_, ttl)| ttl).fold(ttl, Duration::min);
     u32::try_from((shortest / CALLS_PER_TTL).as_millis()).unwrap_or(u32::MAX)
 }

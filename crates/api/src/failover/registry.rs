@@ -114,8 +114,8 @@ impl Registry {
 
     /// Returns the part of a response that follows from the view before the service is stored.
     fn response_with_warnings(&self, view: &View, service: &Service) -> pb::ApplyServiceResponse {
-        let mut provider_warnings = provider_warnings::for_service(view, service);
-        provider_warnings.extend(share_warnings::for_service(&self.0, service));
+        let mut provider_warnings = provider_warnings::warnings_for_service(view, service);
+        provider_warnings.extend(share_warnings::warnings_for_service(&self.0, service));
         pb::ApplyServiceResponse {
             index: view.answers.index,
             endpoints_gone: removed_endpoints(service, view),
@@ -293,7 +293,7 @@ fn declared(proto: Option<pb::Service>) -> Result<Service, Refusal> {
 }
 
 /// Routes a registration by its DNS name if it has one, because its service may not exist yet.
-fn relayed_registration(
+fn build_relayed_register_request(
     relay: &Relay,
     call: &Call<pb::RegisterRequest>,
     about_service: &str,
@@ -496,7 +496,7 @@ impl RegistryService for Registry {
         let relay = self.relay_for_service(&request, &request.get_ref().service)?;
         let call = Call::of(request)?;
         if let Some((relay, about)) = relay {
-            let request = relayed_registration(&relay, &call, &about)?;
+            let request = build_relayed_register_request(&relay, &call, &about)?;
             let mut owner = RegistryServiceClient::new(relay.channel);
             return owner.register(request).await.map_err(explain_missing_response);
         }

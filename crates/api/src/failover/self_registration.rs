@@ -19,8 +19,8 @@ use tonic::{Response, Status};
 use uuid::Uuid;
 
 use super::keep_alive::{
-    DEFAULT_TTL, LEASE_FACTOR, interval_ms, report_health, require_heartbeat_check,
-    require_report_permission,
+    DEFAULT_TTL, LEASE_FACTOR, keep_alive_interval_ms, report_health,
+    require_health_report_permission, require_heartbeat_check,
 };
 use super::registry::Registry;
 use crate::access::secret_destinations::service_revisions;
@@ -193,7 +193,7 @@ pub(super) async fn register(
     let wanted = Registration::read(&call.body)?;
     let request_id = request_id(&call.body.request_id)?;
     let view = context.agreed(call.within).await?;
-    require_report_permission(context, &view, actor, &wanted.service, "Register")?;
+    require_health_report_permission(context, &view, actor, &wanted.service, "Register")?;
     let stored = view.services.get(&wanted.service);
     let spec = match stored {
         Some(status) => status.spec.clone(),
@@ -229,7 +229,7 @@ pub(super) async fn register(
     let current = later.as_ref().and_then(|later| later.services.get(&wanted.service));
     let spec = current.map_or(spec, |status| status.spec.clone());
     let reported = report_health(context, &spec, &wanted.endpoint.name, call.body.unhealthy).await;
-    let interval = interval_ms(&spec, wanted.ttl.unwrap_or(DEFAULT_TTL));
+    let interval = keep_alive_interval_ms(&spec, wanted.ttl.unwrap_or(DEFAULT_TTL));
     let response = pb::RegisterResponse {
         index,
         service: wanted.service.to_string(),
@@ -270,7 +270,7 @@ pub(super) async fn deregister(
     let endpoint: EndpointName = named("endpoint", &call.body.endpoint)?;
     let request_id = request_id(&call.body.request_id)?;
     let view = context.agreed(call.within).await?;
-    require_report_permission(context, &view, actor, &service, "Deregister")?;
+    require_health_report_permission(context, &view, actor, &service, "Deregister")?;
     let status = view.services.get(&service).filter(|it| it.spec.endpoint(&endpoint).is_some());
     let Some(status) = status else {
         let index = view.answers.index;

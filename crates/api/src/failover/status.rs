@@ -52,7 +52,7 @@ impl StatusService for Overview {
         let agreement = &self.0.deps.agreement;
         // A plan that the caller may not read still decides whether a service fails over.
         let lines = Lines::of(&whole, agreement.time(), agreement.overview().quorum);
-        let line = if only.is_some() { Lines::line_with_full_summary } else { Lines::line };
+        let line = if only.is_some() { Lines::service_line_with_full_summary } else { Lines::line };
         let services = view
             .services
             .iter()
@@ -133,7 +133,7 @@ impl<'a> Lines<'a> {
     }
 
     /// Like [`Self::line`], but with the full summary.
-    pub(crate) fn line_with_full_summary(
+    pub(crate) fn service_line_with_full_summary(
         &self,
         status: &ServiceStatus,
         with_details: bool,

@@ -86,7 +86,7 @@ impl ValidatedMove {
     }
 
     /// Returns the goal that confirms a dry run, so that a failover reaches no other pool.
-    fn goal_pinned_to_preview(&self, context: &Context, preview: &TrafficPreview) -> TrafficGoal {
+    fn goal_with_previewed_pool(&self, context: &Context, preview: &TrafficPreview) -> TrafficGoal {
         if self.goal != TrafficGoal::Failover(None) {
             return self.goal.clone();
         }
@@ -146,7 +146,7 @@ async fn dry_run(
     Ok(pb::MoveTrafficResponse {
         index: view.answers.index,
         changed,
-        goal: Some(wanted.goal_pinned_to_preview(context, &preview).to_proto()),
+        goal: Some(wanted.goal_with_previewed_pool(context, &preview).to_proto()),
         created,
         effects: Some(encode_effects(&preview)),
         selection: Some(preview.selection.to_proto()),

@@ -283,7 +283,7 @@ impl Context {
         let result = match call.session {
             None => dry_run_without_session(&*self.deps.agreement, actor, &command),
             Some(session) => {
-                self.check_version(&command, in_force)?;
+                self.check_logic_version(&command, in_force)?;
                 let at = self.deps.agreement.time();
                 let request_id = request_id(id).ok();
                 let digest = self.request_digest(call, written, &command);
@@ -308,7 +308,7 @@ impl Context {
     }
 
     /// Errors: the command needs a newer logic version.
-    fn check_version(&self, command: &Command, in_force: u32) -> Result<(), Refusal> {
+    fn check_logic_version(&self, command: &Command, in_force: u32) -> Result<(), Refusal> {
         // Finding the needed version encodes the whole command.
         if in_force >= State::LOGIC_VERSION {
             return Ok(());

@@ -33,7 +33,7 @@ use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
 use self::batches::{Progress, Upload};
-use self::direct::DirectRegistry;
+use self::direct::InProcessRegistry;
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::local::LocalApi;
@@ -61,7 +61,7 @@ struct RunningBatch {
 struct Batch {
     client: Client,
     request: pb::ApplyManifestsRequest,
-    registry: Option<DirectRegistry>,
+    registry: Option<InProcessRegistry>,
     progress: Arc<Progress>,
 }
 
@@ -97,7 +97,7 @@ async fn start(
         turn.map_err(|_| busy_refusal("this agent is busy applying other manifests".to_owned()))?;
     let client = client_for_call(context, &call, &received)?;
     let id = client.request_id();
-    let registry = DirectRegistry::new(context, &call, &received);
+    let registry = InProcessRegistry::new(context, &call, &received);
     let progress = Arc::new(Progress::default());
     let batch = Batch { client, request: call.body, registry, progress: Arc::clone(&progress) };
 

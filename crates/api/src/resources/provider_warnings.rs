@@ -8,15 +8,15 @@ use holdfast_types::spec::{Service, ServiceDns};
 use holdfast_types::{DnsName, ResourceName, ServiceId};
 
 /// Returns a warning for each provider at which a service gives up its name.
-pub(crate) fn for_service(view: &View, service: &Service) -> Vec<String> {
-    let former =
-        stored_external_name(view, service).filter(|name| Some(*name) != external_name(service));
+pub(crate) fn warnings_for_service(view: &View, service: &Service) -> Vec<String> {
+    let former = stored_external_dns_name(view, service)
+        .filter(|name| Some(*name) != external_dns_name(service));
     former.map(|name| orphaned_name_warnings(view, &service.id, name)).unwrap_or_default()
 }
 
 /// Returns a warning for each provider that keeps the records of a deleted service.
 pub(crate) fn service_deletion_warnings(view: &View, id: &ServiceId) -> Vec<String> {
-    let name = view.services.get(id).and_then(|service| external_name(&service.spec));
+    let name = view.services.get(id).and_then(|service| external_dns_name(&service.spec));
     name.map(|name| orphaned_name_warnings(view, id, name)).unwrap_or_default()
 }
 
@@ -34,15 +34,15 @@ fn orphaned_name_warnings(view: &View, id: &ServiceId, name: &DnsName) -> Vec<St
 ///
 /// A cluster without any provider serves its external services through proxies.
 pub(crate) fn lacks_provider(view: &View, service: &Service) -> bool {
-    let new =
-        external_name(service).filter(|name| Some(*name) != stored_external_name(view, service));
+    let new = external_dns_name(service)
+        .filter(|name| Some(*name) != stored_external_dns_name(view, service));
     let mut providers = DnsProvider::all(&view.resources).peekable();
     providers.peek().is_some()
         && new.is_some_and(|name| providers.all(|(_, provider)| !name.is_within(&provider.zone)))
 }
 
 /// Returns a warning for each provider that stops writing names when this resource is stored.
-pub(crate) fn for_resource(view: &View, resource: &Resource) -> Vec<String> {
+pub(crate) fn warnings_for_resource(view: &View, resource: &Resource) -> Vec<String> {
     let ResourceSpec::DnsProvider(applied) = &resource.spec else { return Vec::new() };
     let mut warnings = Vec::new();
     for (key, stored) in DnsProvider::all(&view.resources).filter(|(_, it)| !it.dry_run) {
@@ -91,11 +91,11 @@ fn unmanaged_names_warning(
     ))
 }
 
-fn external_name(service: &Service) -> Option<&DnsName> {
+fn external_dns_name(service: &Service) -> Option<&DnsName> {
     let dns = &service.dns;
     (dns.external && !ServiceDns::is_placeholder(&dns.name)).then_some(&dns.name)
 }
 
-fn stored_external_name<'a>(view: &'a View, service: &Service) -> Option<&'a DnsName> {
-    external_name(&view.services.get(&service.id)?.spec)
+fn stored_external_dns_name<'a>(view: &'a View, service: &Service) -> Option<&'a DnsName> {
+    external_dns_name(&view.services.get(&service.id)?.spec)
 }

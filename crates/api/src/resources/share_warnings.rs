@@ -11,21 +11,21 @@ use crate::server::context::Context;
 const MAX_NAMED: usize = 10;
 
 /// Returns the warnings for a service's providers, and for the proxies of this agent.
-pub(crate) fn for_service(context: &Context, service: &Service) -> Vec<String> {
+pub(crate) fn warnings_for_service(context: &Context, service: &Service) -> Vec<String> {
     let view = context.latest();
     let mut warnings: Vec<String> =
         DnsProvider::providers_for_name(&view.resources, &service.dns.name)
             .filter(|_| service.dns.external)
             .filter_map(|(name, provider)| provider_warning(name, provider, service))
             .collect();
-    if context.deps.facts.serves_proxies() {
+    if context.deps.facts.has_proxy_listener() {
         warnings.extend(proxy_warnings(service));
     }
     warnings
 }
 
 /// Returns the warnings for the services that a provider covers.
-pub(crate) fn for_resource(view: &View, resource: &Resource) -> Vec<String> {
+pub(crate) fn warnings_for_resource(view: &View, resource: &Resource) -> Vec<String> {
     let ResourceSpec::DnsProvider(provider) = &resource.spec else { return Vec::new() };
     let subzones = provider.subzones(&view.resources);
     let services = view.services.values().map(|status| &status.spec);

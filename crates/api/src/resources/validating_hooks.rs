@@ -168,7 +168,7 @@ impl ValidationContext<'_> {
         }
         self.call_hooks(&hooks, &manifest).await?;
         if self.session.is_some_and(|session| session.precedes_write) {
-            self.record_acceptance(id).await?;
+            self.record_hook_acceptance(id).await?;
         }
         Ok(())
     }
@@ -204,7 +204,7 @@ impl ValidationContext<'_> {
         RequestId(u128::from_be_bytes(std::array::from_fn(|place| hash.0[place])))
     }
 
-    async fn record_acceptance(&self, id: RequestId) -> Result<(), Refusal> {
+    async fn record_hook_acceptance(&self, id: RequestId) -> Result<(), Refusal> {
         let proposal = Proposal {
             request_id: Some(id),
             digest: None,

@@ -286,7 +286,7 @@ impl Context {
         Ok(self.latest())
     }
 
-    /// As [`linearizable_view`](Self::confirmed), for a change, which waits for a quorum until its deadline.
+    /// As [`Self::linearizable_view`], for a change, which waits for a quorum until its deadline.
     pub(crate) async fn agreed(&self, within: Duration) -> Result<Arc<View>, Status> {
         Ok(self.read(within).await?)
     }

@@ -24,7 +24,7 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(Schema::load);
 /// Returns the bytes of the list entries in a request to the gRPC method at `path`.
 ///
 /// A malformed message is counted up to its error, which the decoder reports.
-pub(super) fn estimate(path: &str, message: &[u8]) -> usize {
+pub(super) fn estimate_request_bytes(path: &str, message: &[u8]) -> usize {
     let input = SCHEMA.inputs.get(path).and_then(|name| SCHEMA.messages.get(name));
     let Some(fields) = input else { return 0 };
     let mut scan = SizeEstimator { rest: message, bytes: 0, sizes: BTreeMap::new() };
@@ -148,7 +148,7 @@ mod tests {
             (vec![pb::Declaration::default(); 100], 100 * size_of::<pb::Declaration>()),
             (vec![pb::Declaration { declaration }], 100 * size_of::<pb::Check>()),
         ] {
-            let estimated = estimate(APPLY, &encoded(declarations));
+            let estimated = estimate_request_bytes(APPLY, &encoded(declarations));
             assert!((actual / 2..actual * 2).contains(&estimated), "{estimated} for {actual}");
         }
     }
@@ -158,6 +158,9 @@ mod tests {
         let message = encoded(vec![pb::Declaration::default(); 100]);
         let unknown_field = [0xf8, 0x07, 0x01];
         let damaged = [&unknown_field[..], &message[..], &[0xff][..]].concat();
-        assert_eq!(estimate(APPLY, &damaged), estimate(APPLY, &message));
+        assert_eq!(
+            estimate_request_bytes(APPLY, &damaged),
+            estimate_request_bytes(APPLY, &message)
+        );
     }
 }

@@ -139,7 +139,7 @@ fn check_heartbeat(length: usize) -> Result<(), Refusal> {
 
 /// Returns the memory that a message needs once decoded. Errors: no client may hold that much.
 fn estimate_decoded_size(uri: &Uri, message: &[u8]) -> Result<usize, Refusal> {
-    let bytes = message.len() + decoded_size::estimate(uri.path(), message);
+    let bytes = message.len() + decoded_size::estimate_request_bytes(uri.path(), message);
     if bytes <= REQUEST_BYTES.1 {
         return Ok(bytes);
     }

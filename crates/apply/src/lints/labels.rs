@@ -47,7 +47,7 @@ pub async fn add_cluster_labels(
     known: &mut KnownLabelValues,
     client: &Client,
 ) -> Result<(), Failure> {
-    add_group_labels(known, client).await?;
+    add_labels_from_region_group(known, client).await?;
     // Region groups inherit the matchers of the global group, also when that is named.
     let regions = match client.group() {
         Some(GLOBAL_NAME) => client.apart().of_all_groups().other_groups(),
@@ -56,13 +56,19 @@ pub async fn add_cluster_labels(
     for name in regions {
         let group = client.in_group(&name);
         // A group without an answer costs a needless warning at most.
-        let _ = tokio::time::timeout(TIME_LIMIT + client.leeway(), add_group_labels(known, &group))
-            .await;
+        let _ = tokio::time::timeout(
+            TIME_LIMIT + client.leeway(),
+            add_labels_from_region_group(known, &group),
+        )
+        .await;
     }
     Ok(())
 }
 
-async fn add_group_labels(known: &mut KnownLabelValues, client: &Client) -> Result<(), Failure> {
+async fn add_labels_from_region_group(
+    known: &mut KnownLabelValues,
+    client: &Client,
+) -> Result<(), Failure> {
     cluster::for_each_service(client, |service| known.add_service(&service)).await?;
     let client = client.apart();
     let listed =

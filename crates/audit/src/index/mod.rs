@@ -80,7 +80,7 @@ impl BlockSummaries {
             && let Some(summary) = oldest.next()
         {
             self.service_entries -= summary.service_entry_count();
-            Arc::make_mut(summary).forget_services();
+            Arc::make_mut(summary).drop_service_index();
         }
     }
 
@@ -108,7 +108,7 @@ impl IndexedStore {
     }
 
     /// Indexes records that were just written at the end of the chain, without reading them back.
-    pub(crate) fn index_appended(&self, records: &[Arc<Record>]) {
+    pub(crate) fn index_appended_records(&self, records: &[Arc<Record>]) {
         let mut summaries = self.summaries.lock();
         for record in records {
             summaries.append(record);
@@ -179,12 +179,12 @@ impl AuditStore for IndexedStore {
         self.store.allow_segments();
     }
 
-    fn allow_packing(&self) {
-        self.store.allow_packing();
+    fn enable_record_packing(&self) {
+        self.store.enable_record_packing();
     }
 
-    fn close_idle(&self) {
-        self.store.close_idle();
+    fn close_idle_segments(&self) {
+        self.store.close_idle_segments();
     }
 
     fn compact(&self, after: u64) -> Option<u64> {

@@ -6,7 +6,7 @@ use std::ops::{ControlFlow, RangeInclusive};
 use holdfast_state::audit::retention::PrunedClass;
 
 use super::summary::{
-    BLOCK_RECORDS, STRIP_RECORDS, StripSet, sequences_in_block, strip_containing,
+    BLOCK_RECORDS, RecordStripMask, STRIP_RECORDS, sequences_in_block, strip_mask_for_record,
 };
 use crate::query::SCAN_RECORDS;
 use crate::{AuditLog, Filter, ScanOrder, StoreError};
@@ -67,9 +67,10 @@ impl<'a> Search<'a> {
         visit: RecordVisitor<'_>,
     ) -> Result<Step, StoreError> {
         for part in aligned_subranges(range, BLOCK_RECORDS, self.order) {
-            let Some(wanted) = self.candidate_strips(&part) else { return Ok(Step::Pause) };
+            let Some(wanted) = self.candidate_record_strips(&part) else { return Ok(Step::Pause) };
             let strips = aligned_subranges(part.clone(), STRIP_RECORDS, self.order);
-            for strip in strips.filter(|strip| wanted & strip_containing(*strip.start()) != 0) {
+            for strip in strips.filter(|strip| wanted & strip_mask_for_record(*strip.start()) != 0)
+            {
                 let step = self.read(strip, visit)?;
                 if step != Step::Continue {
                     return Ok(step);
@@ -81,31 +82,31 @@ impl<'a> Search<'a> {
     }
 
     /// Chooses the strips to read in a part of one block; `None` if it is left to the next page.
-    fn candidate_strips(&mut self, part: &RangeInclusive<u64>) -> Option<StripSet> {
+    fn candidate_record_strips(&mut self, part: &RangeInclusive<u64>) -> Option<RecordStripMask> {
         let block = part.start() / BLOCK_RECORDS;
         let mut summary = self.log.index().summary(block);
         if summary.is_none() {
-            self.count_segment_read(block)?;
+            self.reserve_segment_read(block)?;
             if block < self.log.head().length / BLOCK_RECORDS {
                 summary = self.log.index().summarize(block);
             }
         }
-        let Some(summary) = summary else { return Some(StripSet::MAX) };
+        let Some(summary) = summary else { return Some(RecordStripMask::MAX) };
         if *part == sequences_in_block(block)
-            && let Some(totals) = summary.totals_if_fully_pruned(self.filter)
+            && let Some(totals) = summary.pruned_counts_if_no_record_matches(self.filter)
         {
             totals.iter().for_each(|total| total.add_to(&mut self.pruned));
             return Some(0);
         }
-        let strips = summary.strips_matching(self.filter);
+        let strips = summary.record_strips_matching(self.filter);
         if strips != 0 {
-            self.count_segment_read(block)?;
+            self.reserve_segment_read(block)?;
         }
         Some(strips)
     }
 
     /// Counts the segment of a block as read; `None` if that exceeds the limit.
-    fn count_segment_read(&mut self, block: u64) -> Option<()> {
+    fn reserve_segment_read(&mut self, block: u64) -> Option<()> {
         self.segments.insert(block / SEGMENT_BLOCKS);
         (self.segments.len() <= MAX_SEGMENTS).then_some(())
     }

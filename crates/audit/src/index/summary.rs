@@ -10,27 +10,27 @@ use holdfast_state::audit::chain::Record;
 use holdfast_state::audit::retention::PrunedClass;
 use holdfast_types::{ServiceId, Timestamp};
 
-use crate::query::{is_of_kind, stub_as_pruned_total};
+use crate::query::{is_of_kind, pruned_count_for_record};
 use crate::store::{AuditStore, ScanOrder};
 use crate::{Filter, StoreError};
 
 /// A set of the strips of a block, with one bit for each.
-pub(super) type StripSet = u32;
+pub(super) type RecordStripMask = u32;
 
 /// The records in a strip, the unit that a search reads or skips. It is small in tests.
 pub(super) const STRIP_RECORDS: u64 = if cfg!(test) { 2 } else { 32 };
 /// The records in a block.
-pub(crate) const BLOCK_RECORDS: u64 = STRIP_RECORDS * StripSet::BITS as u64;
+pub(crate) const BLOCK_RECORDS: u64 = STRIP_RECORDS * RecordStripMask::BITS as u64;
 
 /// What a search needs to know of a block without reading it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
-    kinds: Vec<(&'static str, StripSet)>,
+    kinds: Vec<(&'static str, RecordStripMask)>,
     /// Sorted by the fingerprint of the service. `None` if any strip may hold any service.
-    services: Option<Box<[(u32, StripSet)]>>,
-    pool_failovers: StripSet,
-    stubs: StripSet,
-    undecodable: StripSet,
+    services: Option<Box<[(u32, RecordStripMask)]>>,
+    pool_failovers: RecordStripMask,
+    stubs: RecordStripMask,
+    undecodable: RecordStripMask,
     pruned: Vec<PrunedClass>,
     /// The earliest and the latest time of a record.
     pub(crate) times: Option<(Timestamp, Timestamp)>,
@@ -41,7 +41,7 @@ pub(super) fn sequences_in_block(block: u64) -> RangeInclusive<u64> {
     first..=first + (BLOCK_RECORDS - 1)
 }
 
-pub(super) fn strip_containing(sequence: u64) -> StripSet {
+pub(super) fn strip_mask_for_record(sequence: u64) -> RecordStripMask {
     1 << (sequence % BLOCK_RECORDS / STRIP_RECORDS)
 }
 
@@ -53,13 +53,13 @@ fn service_fingerprint(service: &ServiceId) -> u32 {
 #[derive(Debug, Default)]
 pub(super) struct SummaryBuilder {
     summary: Summary,
-    services: BTreeMap<u32, StripSet>,
+    services: BTreeMap<u32, RecordStripMask>,
 }
 
 impl SummaryBuilder {
     /// Adds the record that is stored under `sequence`.
     pub(super) fn add(&mut self, sequence: u64, record: &Record) {
-        let strip = strip_containing(sequence);
+        let strip = strip_mask_for_record(sequence);
         self.summary.add(record, strip);
         if let Some(service) = &record.content.service {
             *self.services.entry(service_fingerprint(service)).or_default() |= strip;
@@ -79,14 +79,14 @@ impl Summary {
         store.scan(sequences_in_block(block), ScanOrder::Ascending, &mut |sequence, bytes| {
             match Record::from_bytes(bytes) {
                 Some(record) => builder.add(sequence, &record),
-                None => builder.summary.undecodable |= strip_containing(sequence),
+                None => builder.summary.undecodable |= strip_mask_for_record(sequence),
             }
             ControlFlow::Continue(())
         })?;
         Ok(builder.finish())
     }
 
-    fn add(&mut self, record: &Record, strip: StripSet) {
+    fn add(&mut self, record: &Record, strip: RecordStripMask) {
         let kind = record.content.event.kind();
         match self.kinds.iter_mut().find(|(known, _)| *known == kind) {
             Some((_, strips)) => *strips |= strip,
@@ -95,7 +95,7 @@ impl Summary {
         if record.content.event.is_pool_failover() {
             self.pool_failovers |= strip;
         }
-        if let Some(class) = stub_as_pruned_total(record) {
+        if let Some(class) = pruned_count_for_record(record) {
             self.stubs |= strip;
             class.add_to(&mut self.pruned);
         }
@@ -108,39 +108,43 @@ impl Summary {
         self.services.as_deref().unwrap_or_default().len()
     }
 
-    pub(super) fn forget_services(&mut self) {
+    pub(super) fn drop_service_index(&mut self) {
         self.services = None;
     }
 
     /// Returns the strips that may hold a match, a stub to report, or an undecodable record.
-    pub(super) fn strips_matching(&self, filter: &Filter) -> StripSet {
-        ((self.strips_matching_kind(filter) | self.stubs) & self.strips_matching_service(filter))
+    pub(super) fn record_strips_matching(&self, filter: &Filter) -> RecordStripMask {
+        ((self.record_strips_matching_kind(filter) | self.stubs)
+            & self.record_strips_matching_service(filter))
             | self.undecodable
     }
 
     /// Returns the totals of the stubs, if a search of the whole block would report only those.
-    pub(super) fn totals_if_fully_pruned(&self, filter: &Filter) -> Option<&[PrunedClass]> {
+    pub(super) fn pruned_counts_if_no_record_matches(
+        &self,
+        filter: &Filter,
+    ) -> Option<&[PrunedClass]> {
         let (earliest, latest) = self.times?;
         let covers_all = filter.service.is_none()
             && filter.scope.is_none()
             && filter.from.is_none_or(|from| from <= earliest)
             && filter.until.is_none_or(|until| latest < until);
-        (covers_all && self.strips_matching_kind(filter) == 0 && self.undecodable == 0)
+        (covers_all && self.record_strips_matching_kind(filter) == 0 && self.undecodable == 0)
             .then_some(self.pruned.as_slice())
     }
 
-    fn strips_matching_kind(&self, filter: &Filter) -> StripSet {
+    fn record_strips_matching_kind(&self, filter: &Filter) -> RecordStripMask {
         if filter.pool_failovers {
             return self.pool_failovers;
         }
-        let Some(wanted) = &filter.kind else { return StripSet::MAX };
+        let Some(wanted) = &filter.kind else { return RecordStripMask::MAX };
         let matching = self.kinds.iter().filter(|(kind, _)| is_of_kind(kind, wanted));
         matching.fold(0, |all, (_, strips)| all | strips)
     }
 
-    fn strips_matching_service(&self, filter: &Filter) -> StripSet {
+    fn record_strips_matching_service(&self, filter: &Filter) -> RecordStripMask {
         let (Some(wanted), Some(services)) = (&filter.service, &self.services) else {
-            return StripSet::MAX;
+            return RecordStripMask::MAX;
         };
         let found = services.binary_search_by_key(&service_fingerprint(wanted), |(key, _)| *key);
         found.map_or(0, |place| services[place].1)

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::ScanOrder;
 use super::database::Database;
-use super::packing::Packing;
+use super::packing::PackingMode;
 use super::segments::{OLD, OVERWRITTEN, Segments, last_of, remove_dir};
 use crate::StoreError;
 
@@ -25,7 +25,7 @@ const BATCH_BYTES: usize = if cfg!(test) { 20 } else { 256 << 10 };
 
 impl Segments {
     /// Tries to compact the next due segment above `after`, and returns its first sequence number.
-    pub(super) fn compact(&self, after: u64, packing: Packing) -> Option<u64> {
+    pub(super) fn compact(&self, after: u64, packing: PackingMode) -> Option<u64> {
         let _turn = self.compacting.lock();
         let mut firsts: Vec<u64> = self.slots.lock().keys().copied().collect();
         // The writer still appends to the newest one.
@@ -40,7 +40,7 @@ impl Segments {
         Some(first)
     }
 
-    fn rewrite(&self, first: u64, copy: &Path, packing: Packing) -> Result<(), StoreError> {
+    fn rewrite(&self, first: u64, copy: &Path, packing: PackingMode) -> Result<(), StoreError> {
         let source = self.database_of(first)?;
         let changes = source.changes();
         source.check_room_for_copy()?;
@@ -67,7 +67,7 @@ fn copy_records(
     source: &Database,
     target: Arc<Database>,
     range: RangeInclusive<u64>,
-    packing: Packing,
+    packing: PackingMode,
 ) -> Result<(), StoreError> {
     let (mut next, last) = range.into_inner();
     while next <= last {

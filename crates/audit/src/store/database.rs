@@ -30,7 +30,7 @@ use rustix::fs::fstatvfs;
 use rustix::io::{Errno, fcntl_dupfd_cloexec};
 
 use super::catch_panic::{Guarded, caught};
-use super::packing::{Entry, MAX_RECORDS, Pack, Packing};
+use super::packing::{Entry, MAX_RECORDS, PackedRecords, PackingMode};
 use super::{ScanOrder, StoreOpenError, Visit};
 use crate::StoreError;
 use crate::error::original;
@@ -208,7 +208,7 @@ impl Database {
         order: ScanOrder,
         visit: Visit<'_>,
     ) -> Result<ControlFlow<()>, StoreError> {
-        self.scan_packs(&range, order, &mut |pack| {
+        self.scan_packed_records(&range, order, &mut |pack| {
             let mut records = pack.records();
             records.retain(|(sequence, _)| range.contains(sequence));
             if order == ScanOrder::Descending {
@@ -219,11 +219,11 @@ impl Database {
     }
 
     /// Visits the values that hold records of `range`.
-    fn scan_packs(
+    fn scan_packed_records(
         &self,
         range: &RangeInclusive<u64>,
         order: ScanOrder,
-        visit: &mut dyn FnMut(Pack) -> ControlFlow<()>,
+        visit: &mut dyn FnMut(PackedRecords) -> ControlFlow<()>,
     ) -> Result<ControlFlow<()>, StoreError> {
         guarded("scan", || {
             let mut last = *range.end();
@@ -239,7 +239,7 @@ impl Database {
                 };
                 let Some(item) = step else { return Ok(ControlFlow::Continue(())) };
                 let (key, value) = item.map_err(failed("scan"))?;
-                let Some(pack) = Pack::parse(key, value) else { continue };
+                let Some(pack) = PackedRecords::parse(key, value) else { continue };
                 let first = *pack.sequences.start();
                 match order {
                     ScanOrder::Ascending if first > last => return Ok(ControlFlow::Continue(())),
@@ -256,13 +256,13 @@ impl Database {
     }
 
     /// Returns the first `limit` values that hold records of `range`.
-    fn read_packs(
+    fn read_packed_records(
         &self,
         range: &RangeInclusive<u64>,
         limit: usize,
-    ) -> Result<Vec<Pack>, StoreError> {
+    ) -> Result<Vec<PackedRecords>, StoreError> {
         let mut packs = Vec::new();
-        let _flow = self.scan_packs(range, ScanOrder::Ascending, &mut |pack| {
+        let _flow = self.scan_packed_records(range, ScanOrder::Ascending, &mut |pack| {
             packs.push(pack);
             if packs.len() < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
@@ -273,7 +273,7 @@ impl Database {
     pub(super) fn insert(
         self: &Arc<Self>,
         records: &[Entry<'_>],
-        packing: Packing,
+        packing: PackingMode,
     ) -> Result<(), StoreError> {
         let packs = self.pack_records(records, packing)?;
         let bytes: u64 = packs.iter().map(|pack| pack.value.len() as u64).sum();
@@ -294,21 +294,21 @@ impl Database {
     fn pack_records(
         &self,
         mut records: &[Entry<'_>],
-        packing: Packing,
-    ) -> Result<Vec<Pack>, StoreError> {
+        packing: PackingMode,
+    ) -> Result<Vec<PackedRecords>, StoreError> {
         let mut packs = Vec::new();
         while let (Some(first), Some(last)) = (records.first(), records.last())
-            && let Some(stored) = self.read_packs(&(first.0..=last.0), 1)?.pop()
+            && let Some(stored) = self.read_packed_records(&(first.0..=last.0), 1)?.pop()
         {
             let start = records.partition_point(|entry| entry.0 < *stored.sequences.start());
             let end = records.partition_point(|entry| entry.0 <= *stored.sequences.end());
-            packs.extend(packing.groups(&records[..start]).map(Pack::encode));
+            packs.extend(packing.groups(&records[..start]).map(PackedRecords::encode));
             if start < end {
                 packs.push(stored.with_records_replaced(&records[start..end]));
             }
             records = &records[end..];
         }
-        packs.extend(packing.groups(records).map(Pack::encode));
+        packs.extend(packing.groups(records).map(PackedRecords::encode));
         Ok(packs)
     }
 
@@ -321,7 +321,7 @@ impl Database {
 
     pub(super) fn remove(self: &Arc<Self>, range: RangeInclusive<u64>) -> Result<(), StoreError> {
         loop {
-            let packs = self.read_packs(&range, BATCH_KEYS)?;
+            let packs = self.read_packed_records(&range, BATCH_KEYS)?;
             if packs.is_empty() {
                 return Ok(());
             }

@@ -65,10 +65,10 @@ pub trait AuditStore: fmt::Debug + Send + Sync + 'static {
     fn allow_segments(&self) {}
 
     /// Lets segments pack several records into one value, which older releases cannot read.
-    fn allow_packing(&self) {}
+    fn enable_record_packing(&self) {}
 
     /// Closes the segments that were not used since the last call, except the newest one.
-    fn close_idle(&self) {}
+    fn close_idle_segments(&self) {}
 
     /// Tries to compact the next segment above the sequence number `after` that has overwritten
     /// records. Returns the `after` of the next call, or `None` if there is no such segment.

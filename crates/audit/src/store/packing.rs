@@ -21,12 +21,12 @@ pub(super) type Entry<'a> = (u64, &'a [u8]);
 
 /// How new records are stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Packing {
+pub(super) enum PackingMode {
     Single,
     Packed,
 }
 
-impl Packing {
+impl PackingMode {
     /// Splits ascending records into the groups that share a value.
     pub(super) fn groups<'a>(
         self,
@@ -34,7 +34,8 @@ impl Packing {
     ) -> impl Iterator<Item = &'a [Entry<'a>]> {
         let mut rest = records;
         std::iter::from_fn(move || {
-            let count = if self == Self::Packed { count_fitting_records(rest).max(1) } else { 1 };
+            let count =
+                if self == Self::Packed { count_records_fitting_one_value(rest).max(1) } else { 1 };
             let (group, later) = rest.split_at_checked(count)?;
             rest = later;
             Some(group)
@@ -43,7 +44,7 @@ impl Packing {
 }
 
 /// Counts the leading records that fit into one value.
-fn count_fitting_records(records: &[Entry<'_>]) -> usize {
+fn count_records_fitting_one_value(records: &[Entry<'_>]) -> usize {
     let mut bytes = 0;
     let candidates = (0..u64::from(MAX_RECORDS)).zip(records);
     candidates
@@ -56,13 +57,13 @@ fn count_fitting_records(records: &[Entry<'_>]) -> usize {
 
 /// A key of the records tree, with its value.
 #[derive(Debug)]
-pub(super) struct Pack {
+pub(super) struct PackedRecords {
     pub(super) sequences: RangeInclusive<u64>,
     pub(super) key: ::sled::IVec,
     pub(super) value: ::sled::IVec,
 }
 
-impl Pack {
+impl PackedRecords {
     /// Encodes between one and [`MAX_RECORDS`] consecutive records.
     pub(super) fn encode(records: &[Entry<'_>]) -> Self {
         let sequences = records[0].0..=records[records.len() - 1].0;
@@ -148,7 +149,7 @@ mod tests {
         let values = Vec::from_iter((0..600_u64).map(u64::to_be_bytes));
         let records = Vec::from_iter((0..).zip(values.iter().map(|value| &value[..])));
         for write in records.chunks(7) {
-            database.insert(write, Packing::Packed).expect("writes");
+            database.insert(write, PackingMode::Packed).expect("writes");
         }
         let removed = 100..=249;
         database.remove(removed.clone()).expect("removes");
@@ -172,16 +173,17 @@ mod tests {
         let mut records = [1, 2, 3, 4, 6, 7, 8, 9].map(|sequence| (sequence, &large[..1]));
         records[6].1 = &large;
         assert_eq!(
-            Vec::from_iter(Packing::Packed.groups(&records).map(<[_]>::len)),
+            Vec::from_iter(PackingMode::Packed.groups(&records).map(<[_]>::len)),
             [3, 1, 2, 1, 1]
         );
-        assert_eq!(Packing::Single.groups(&records).count(), 8);
+        assert_eq!(PackingMode::Single.groups(&records).count(), 8);
     }
 
     #[test]
     fn a_truncated_value_keeps_its_earlier_records() {
-        let whole = Pack::encode(&[(4, &b"one"[..]), (5, &b"two"[..])]);
-        let cut = Pack::parse(whole.key, whole.value[..12].into()).expect("the key is whole");
+        let whole = PackedRecords::encode(&[(4, &b"one"[..]), (5, &b"two"[..])]);
+        let cut =
+            PackedRecords::parse(whole.key, whole.value[..12].into()).expect("the key is whole");
         assert_eq!(cut.records(), [(4, &b"one"[..]), (5, &b""[..])]);
     }
 }

@@ -21,7 +21,7 @@ use std::{fs, io};
 use parking_lot::Mutex;
 
 use super::database::Database;
-use super::packing::Packing;
+use super::packing::PackingMode;
 use super::{ScanOrder, StoreOpenError};
 use crate::StoreError;
 
@@ -51,7 +51,7 @@ pub(super) struct Segments {
     pub(super) slots: Mutex<BTreeMap<u64, Slot>>,
     /// The open segments, the least recently used one first.
     recent: Mutex<Vec<u64>>,
-    /// The segments used since the last call of [`Self::close_idle`].
+    /// The segments used since the last call of [`Self::close_idle_segments`].
     active: Mutex<BTreeSet<u64>>,
     /// Held during a compaction.
     pub(super) compacting: Mutex<()>,
@@ -162,11 +162,11 @@ impl Segments {
         &self,
         records: &BTreeMap<u64, Vec<u8>>,
         may_segment: bool,
-        packing: Packing,
+        packing: PackingMode,
     ) -> Result<(), StoreError> {
         let records: Vec<_> = records.iter().map(|(key, bytes)| (*key, bytes.as_slice())).collect();
         if !may_segment && self.newest().is_none() {
-            return self.root.insert(&records, Packing::Single);
+            return self.root.insert(&records, PackingMode::Single);
         }
         for part in records.chunk_by(|one, next| first_of(one.0) == first_of(next.0)).rev() {
             let first = first_of(part[0].0);
@@ -183,7 +183,7 @@ impl Segments {
                     .map_err(|error| StoreError::new("write", error))?;
             }
             // The root keeps the layout that every release reads.
-            database.insert(part, if is_segment { packing } else { Packing::Single })?;
+            database.insert(part, if is_segment { packing } else { PackingMode::Single })?;
             self.finish_change(&database)?;
         }
         Ok(())
@@ -300,7 +300,7 @@ impl Segments {
     }
 
     /// Closes the segments that were not used since the last call, except the newest one.
-    pub(super) fn close_idle(&self) {
+    pub(super) fn close_idle_segments(&self) {
         let newest = self.newest();
         let active = std::mem::take(&mut *self.active.lock());
         let is_idle = |first: &mut u64| Some(*first) < newest && !active.contains(&*first);
@@ -329,17 +329,17 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let segments = Segments::open(dir.path(), 1 << 20).expect("opens");
         segments
-            .insert(&(1..32).map(|key| (key, vec![1])).collect(), true, Packing::Packed)
+            .insert(&(1..32).map(|key| (key, vec![1])).collect(), true, PackingMode::Packed)
             .expect("writes");
         let open =
             || [8, 16, 24].map(|first| segments.slot(first).expect("exists").lock().is_some());
         let in_use = segments.database_of(8).expect("opens");
-        segments.close_idle();
+        segments.close_idle_segments();
         assert_eq!(open(), [true, true, true]);
-        segments.close_idle();
+        segments.close_idle_segments();
         assert_eq!(open(), [true, false, true]);
         drop(in_use);
-        segments.close_idle();
+        segments.close_idle_segments();
         assert_eq!(open(), [false, false, true]);
         assert_eq!(segments.get(9).expect("reads"), Some(vec![1]));
     }

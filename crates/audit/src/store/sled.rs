@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 
 use super::database::{LOCK_PAUSE, LOCK_TRIES};
-use super::packing::Packing;
+use super::packing::PackingMode;
 use super::segments::Segments;
 use super::{AuditStore, ScanOrder, Visit};
 use crate::StoreError;
@@ -92,8 +92,12 @@ impl SledStore {
         })
     }
 
-    fn packing_mode(&self) -> Packing {
-        if self.may_pack.load(Ordering::Relaxed) { Packing::Packed } else { Packing::Single }
+    fn packing_mode(&self) -> PackingMode {
+        if self.may_pack.load(Ordering::Relaxed) {
+            PackingMode::Packed
+        } else {
+            PackingMode::Single
+        }
     }
 
     /// Returns the keys of the database that holds a sequence number.
@@ -176,13 +180,13 @@ impl AuditStore for SledStore {
         self.may_segment.store(true, Ordering::Relaxed);
     }
 
-    fn allow_packing(&self) {
+    fn enable_record_packing(&self) {
         self.may_pack.store(true, Ordering::Relaxed);
     }
 
-    fn close_idle(&self) {
+    fn close_idle_segments(&self) {
         if let Ok(opened) = self.opened() {
-            opened.close_idle();
+            opened.close_idle_segments();
         }
     }
 

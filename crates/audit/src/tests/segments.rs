@@ -188,7 +188,7 @@ fn on_disk(path: &Path) -> Vec<u8> {
 fn overwritten(path: &Path) -> SledStore {
     let store = SledStore::open(path, 1 << 20).expect("opens");
     store.allow_segments();
-    store.allow_packing();
+    store.enable_record_packing();
     store
         .write(&(8..16).map(|key| (key, b"personal".to_vec())).collect(), b"mark")
         .expect("writes");
@@ -278,7 +278,7 @@ fn packed_records_are_replaced_and_removed_like_single_ones() {
     for one in [&store as &dyn AuditStore, &model] {
         one.allow_segments();
         one.write(&puts([8, 13]), b"mark").expect("writes");
-        one.allow_packing();
+        one.enable_record_packing();
         let mut records = puts(9..=30);
         records.extend([10, 16, 21].map(|key| (key, b"replaced".to_vec())));
         one.write(&records, b"mark").expect("writes");

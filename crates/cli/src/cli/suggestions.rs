@@ -21,11 +21,11 @@ pub(super) fn next_step(
         return None;
     }
     let (words, _) = split_words_and_options(root, arguments);
-    let known = suggest_for_words(root, &words);
+    let known = suggest_command_for_words(root, &words);
     known.or_else(|| is_unknown_command.then(|| subcommands(root, &words)).flatten())
 }
 
-fn suggest_for_words(root: &Command, words: &[&str]) -> Option<String> {
+fn suggest_command_for_words(root: &Command, words: &[&str]) -> Option<String> {
     let command = match words {
         ["snapshot" | "backup", "save", ..] => "backup create FILE",
         ["snapshot" | "backup", "inspect", ..] => "backup verify FILE",
@@ -36,7 +36,11 @@ fn suggest_for_words(root: &Command, words: &[&str]) -> Option<String> {
         [first, second, rest @ ..] => {
             let name = rest.first().copied().filter(|name| needs_no_quotes(name));
             let attempt = |action, object| {
-                suggest_for_object(canonical_verb(action), canonical_noun(root, object)?, name)
+                suggest_command_for_object(
+                    canonical_verb(action),
+                    canonical_noun(root, object)?,
+                    name,
+                )
             };
             let known = attempt(*first, *second).or_else(|| attempt(*second, *first));
             return known.or_else(|| {
@@ -60,7 +64,7 @@ fn suggest_missing_kind(action: &str, name: &str) -> Option<String> {
     (takes_kind && needs_no_quotes(name)).then(|| format!("holdfast {action} {kind} {name}"))
 }
 
-fn suggest_for_object(action: &str, object: &str, name: Option<&str>) -> Option<String> {
+fn suggest_command_for_object(action: &str, object: &str, name: Option<&str>) -> Option<String> {
     let number = name.unwrap_or("NUMBER");
     Some(match (action, object) {
         ("delete", "incident") => {

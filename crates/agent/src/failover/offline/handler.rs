@@ -258,7 +258,7 @@ impl OfflineDesk for OfflineHandler {
                         Some(left) => Ok(left),
                         None => book
                             .take(hold, &by)
-                            .inspect(|()| book.raise_serials(&agreed, true))
+                            .inspect(|()| book.advance_zone_serials(&agreed, true))
                             .map(|()| left),
                     }
                 });

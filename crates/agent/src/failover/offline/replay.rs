@@ -117,7 +117,7 @@ impl OfflineHandler {
                 }
             }
             if !book.held.is_empty() {
-                book.raise_serials(&agreed, changed);
+                book.advance_zone_serials(&agreed, changed);
             }
             Ok(())
         });

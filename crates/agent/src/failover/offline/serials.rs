@@ -51,7 +51,7 @@ fn has_alias(answers: &Answers, apex: &DnsName) -> bool {
 
 impl OfflineBook {
     /// Moves each zone's serial past the group's, and past its own if its records have `changed`.
-    pub(super) fn raise_serials(&mut self, agreed: &SerialsByZone, changed: bool) {
+    pub(super) fn advance_zone_serials(&mut self, agreed: &SerialsByZone, changed: bool) {
         for (apex, &agreed) in agreed {
             let own = self.serials.entry(apex.clone()).or_insert(agreed);
             if !is_newer(*own, agreed) {

@@ -192,7 +192,7 @@ fn an_offline_serial_stays_ahead_of_the_group_and_grows_only_with_a_change() {
     for (agreed, changed, expected) in
         [(u32::MAX, true, 1), (6, false, 7), (6, false, 7), (6, true, 9), (10, false, 11)]
     {
-        book.raise_serials(&serials(agreed), changed);
+        book.advance_zone_serials(&serials(agreed), changed);
         assert_eq!(book.serials, serials(expected));
     }
 }
@@ -201,7 +201,7 @@ fn an_offline_serial_stays_ahead_of_the_group_and_grows_only_with_a_change() {
 fn an_offline_serial_survives_a_restart_and_an_expiry_until_the_group_has_recorded_it() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut book = pinned();
-    book.raise_serials(&serials(6), true);
+    book.advance_zone_serials(&serials(6), true);
     file::write(dir.path(), &book).expect("it can be written");
     let mut book = file::read(dir.path(), "prod").expect("intact").expect("a book");
     assert!(book.serials_after_overrides_end().is_empty());

@@ -44,7 +44,7 @@ impl fmt::Debug for ProviderClients {
     }
 }
 
-pub(super) fn resource_key(name: &ResourceName) -> ResourceKey {
+pub(super) fn provider_resource_key(name: &ResourceName) -> ResourceKey {
     ResourceKey { kind: ResourceKind::DnsProvider, name: name.clone() }
 }
 
@@ -66,7 +66,10 @@ impl ProviderClients {
         let mut open = self.open.lock().await;
         let resources = self.group.view().borrow().resources.clone();
         let find = |(name, index): &ProviderRevision| {
-            resources.get(&resource_key(name)).filter(|state| state.revision == *index).cloned()
+            resources
+                .get(&provider_resource_key(name))
+                .filter(|state| state.revision == *index)
+                .cloned()
         };
         open.retain(|known, _| find(known).is_some());
         if let Some(client) = open.get(revision) {
@@ -74,7 +77,7 @@ impl ProviderClients {
         }
         let state = find(revision)
             .ok_or("this agent has a different revision of the DnsProvider resource")?;
-        let key = resource_key(&revision.0);
+        let key = provider_resource_key(&revision.0);
         let spec = unsealed(&key, &state.spec, &self.keys).map_err(Delivery::into_reason)?;
         let ResourceSpec::DnsProvider(spec) = spec else {
             unreachable!("opening secrets keeps the kind");
@@ -88,7 +91,10 @@ impl ProviderClients {
     }
 
     /// Sends a request of the leader to a provider, under this agent's own address policy.
-    pub(crate) async fn relay(&self, message: &Message) -> Result<Bytes, PeerRefusal> {
+    pub(crate) async fn relay_provider_request(
+        &self,
+        message: &Message,
+    ) -> Result<Bytes, PeerRefusal> {
         if self.group.status().borrow().leader != Some(message.from) {
             let why = "only the leader may send requests to a DNS provider";
             return Err(PeerRefusal::new(RefusalReason::Denied, why));
@@ -105,14 +111,14 @@ impl ProviderClients {
 }
 
 /// The other voters, as relays to one provider.
-pub(super) struct VoterRelays<'a> {
+pub(super) struct ProviderRequestRelays<'a> {
     pub(super) group: &'a Group,
     pub(super) peers: &'a Peers,
     pub(super) revision: &'a ProviderRevision,
 }
 
 #[async_trait]
-impl Relays for VoterRelays<'_> {
+impl Relays for ProviderRequestRelays<'_> {
     fn agents(&self) -> Vec<AgentId> {
         let members = self.group.status().borrow().members.clone();
         let voters = members.into_iter().filter(|member| member.voter).map(|member| member.id);

@@ -26,7 +26,7 @@ pub(super) async fn record(
 ) -> Infallible {
     loop {
         let outcomes = status.borrow_and_update().outcomes.clone();
-        if let Some(report) = next_report(group, term, provider, &outcomes) {
+        if let Some(report) = next_provider_report(group, term, provider, &outcomes) {
             let command = Command::RecordDelivery(Box::new(report));
             let result = group.propose(None, Actor::system(), command).await.map(|it| it.result);
             if !matches!(result, Ok(Ok(_))) {
@@ -40,7 +40,7 @@ pub(super) async fn record(
     }
 }
 
-fn next_report(
+fn next_provider_report(
     group: &Group,
     term: u64,
     provider: &ResourceName,

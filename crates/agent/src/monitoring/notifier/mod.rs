@@ -70,7 +70,7 @@ type Origin<'a> = (&'a str, Option<&'a str>);
 /// Begins to send what the outbox of a group holds, while this agent leads.
 pub(crate) fn begin(tasks: &Tasks, group: &Group, keys: &SealingKeys, config: &AgentConfig) {
     let served_at = |address| runbooks::manual_url(address, config.listen.peer).map(Arc::from);
-    let manual: Option<Arc<str>> = runbooks::configured_url(config).map(Arc::from);
+    let manual: Option<Arc<str>> = runbooks::runbook_base_url(config).map(Arc::from);
     // The agent's global group owns the listener, and its region group links to it too.
     if let Some(address) = config.listen.runbooks.filter(|_| config.founding.is_none()) {
         tasks.run("runbooks", address, runbooks::listen);

@@ -55,11 +55,11 @@ pub(super) fn write(
         return failovers::write(attempt, view, (cluster, manual));
     }
     if let Some(notice) = to.follow_up() {
-        let program = program_with_group(CommandTarget::Numbered, view, cluster);
+        let program = program_with_group(SuggestedCommandTarget::Numbered, view, cluster);
         return about_follow_up(notice, attempt.begun_at, cluster, &program);
     }
     if let Some(event) = to.incident_event() {
-        let program = program_with_group(CommandTarget::Numbered, view, cluster);
+        let program = program_with_group(SuggestedCommandTarget::Numbered, view, cluster);
         return incident_notification(to, event, attempt, cluster, &program);
     }
     if let Some(change) = to.change() {
@@ -92,14 +92,14 @@ pub(super) fn write(
 
 /// How a suggested command identifies its object.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum CommandTarget {
+enum SuggestedCommandTarget {
     /// By a name, or not at all.
     Named,
     /// By a number, which a run or an incident of another group may have too.
     Numbered,
 }
 
-impl CommandTarget {
+impl SuggestedCommandTarget {
     fn for_alert(key: &AlertKey) -> Self {
         use AlertFamily as F;
         let command_has_subject = matches!(
@@ -125,14 +125,14 @@ impl CommandTarget {
 
 /// Returns the command for an alert, directed to the group that sends it.
 pub(super) fn alert_command(view: &View, key: &AlertKey, sender: &str) -> String {
-    next_step(view, key, &program_with_group(CommandTarget::for_alert(key), view, sender))
+    next_step(view, key, &program_with_group(SuggestedCommandTarget::for_alert(key), view, sender))
 }
 
 /// Returns the start of a command, with `--in` if needed. A region group's `sender` is `CLUSTER/REGION`.
-fn program_with_group(target: CommandTarget, view: &View, sender: &str) -> String {
+fn program_with_group(target: SuggestedCommandTarget, view: &View, sender: &str) -> String {
     let group = match sender.rsplit_once('/') {
         Some((_, region)) if view.answers.group.is_regional() => region,
-        _ if target == CommandTarget::Numbered && !view.region_groups.is_empty() => {
+        _ if target == SuggestedCommandTarget::Numbered && !view.region_groups.is_empty() => {
             holdfast_state::regions::registry::GLOBAL_NAME
         }
         _ => return PROGRAM.to_owned(),

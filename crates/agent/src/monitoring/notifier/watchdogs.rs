@@ -180,7 +180,7 @@ impl Waiting {
     ) -> Vec<ResourceName> {
         let before = std::mem::take(&mut self.0);
         let mut stuck = Vec::new();
-        for (to, letter, place) in next_notifications(resources, outbox) {
+        for (to, letter, place) in most_urgent_notification_per_receiver(resources, outbox) {
             // A newer letter in the place of one that failed has waited as long.
             let is_same = |next: &&Next| {
                 next.to == *to && (next.number == letter.number || place.failures > 0)
@@ -200,7 +200,7 @@ impl Waiting {
 /// Returns the most urgent letter to each receiver, of those about alerts that nobody acknowledged.
 ///
 /// Those that a quota can delay count only after a failed attempt.
-fn next_notifications<'a>(
+fn most_urgent_notification_per_receiver<'a>(
     resources: &Resources,
     outbox: &'a Outbox,
 ) -> impl Iterator<Item = Waits<'a>> {

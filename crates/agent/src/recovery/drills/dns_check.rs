@@ -63,7 +63,7 @@ fn propagating(view: &View) -> Option<Arc<DrillRun>> {
 }
 
 /// Returns the run that is holding with an agent's DNS stopped, and that agent.
-fn active_dns_stop(view: &View) -> Option<(u64, AgentName)> {
+fn active_dns_outage_drill(view: &View) -> Option<(u64, AgentName)> {
     let run = view.drills.running().filter(|run| run.stage == DrillStage::Holding)?;
     Some((run.id, run.spec.fault.dns.clone()?))
 }
@@ -85,16 +85,16 @@ impl DrillRunner {
     }
 
     /// Interrupts a drill whose agent resumes DNS during the hold, while this agent leads.
-    pub(super) async fn watch_dns_stops(&self) {
+    pub(super) async fn monitor_dns_outage_drills(&self) {
         let mut views = self.group.steady_view();
         loop {
-            let found = views.wait_for(|view| active_dns_stop(view).is_some());
-            let held = found.await.ok().and_then(|view| active_dns_stop(&view));
+            let found = views.wait_for(|view| active_dns_outage_drill(view).is_some());
+            let held = found.await.ok().and_then(|view| active_dns_outage_drill(&view));
             let Some((run, agent)) = held else { return };
             let has_resumed =
                 is_leader(&self.group) && self.responds_to_dns(&agent).await == Some(true);
             // The hold may have ended while the query was waiting.
-            let still_held = active_dns_stop(&self.group.view().borrow());
+            let still_held = active_dns_outage_drill(&self.group.view().borrow());
             if has_resumed && still_held.is_some_and(|(id, _)| id == run) {
                 let reason = format!("agent {agent} resumed DNS early; check its log");
                 let command = Command::ChangeDrill(DrillChange::Abort { run, reason });
@@ -165,7 +165,11 @@ impl DrillRunner {
     async fn look_at(&self, view: &View, id: &ServiceId) -> Option<(Expected, PropagationResults)> {
         let (lookup, zone, expected) = question(view, id)?;
         let ask = |peer| self.peers.call(peer, MessageKind::OwnLookup, lookup.encode(), PATIENCE);
-        let present = self.peers.others().into_iter().filter(|peer| !self.peers.is_absent(*peer));
+        let present = self
+            .peers
+            .others()
+            .into_iter()
+            .filter(|peer| !self.peers.is_presumed_unreachable(*peer));
         let others: Vec<_> = present.map(ask).collect();
         let (mut looked, here, others) = tokio::join!(
             self.outside.sample(lookup.clone(), &zone),

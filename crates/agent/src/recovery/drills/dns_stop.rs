@@ -45,7 +45,7 @@ impl DnsOutageInjector {
     /// Runs until it is cancelled.
     pub(super) async fn run(self: Arc<Self>) {
         let mut last = 0;
-        while let Some((run, end)) = self.await_next_run(last).await {
+        while let Some((run, end)) = self.await_next_drill_run(last).await {
             last = run;
             tracing::warn!(run, "a drill stops DNS on this agent while other name servers answer");
             let has_warned = AtomicBool::new(false);
@@ -57,7 +57,7 @@ impl DnsOutageInjector {
     }
 
     /// Waits for a run after `last` that names this agent, and returns it with its latest end.
-    async fn await_next_run(&self, last: u64) -> Option<(u64, Instant)> {
+    async fn await_next_drill_run(&self, last: u64) -> Option<(u64, Instant)> {
         let names_this_agent = |view: &Arc<View>| {
             view.drills.running().is_some_and(|run| {
                 run.id > last

@@ -45,7 +45,7 @@ impl DrillRunner {
             if !self.probing.was_up_within(&target, since_start) {
                 // This agent does not probe the target, or cannot reach it.
                 passes += usize::from(check.verdict == Verdict::Up);
-            } else if self.probing.has_passed_within(&target, since_switch) {
+            } else if self.probing.has_successful_probe_within(&target, since_switch) {
                 passes += 1;
             } else {
                 self.probing.confirm(&[target]);

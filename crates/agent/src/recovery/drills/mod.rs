@@ -80,13 +80,17 @@ impl DrillRunner {
     }
 
     /// Lets drills stop the DNS servers that answer from `answers`.
-    pub(crate) fn allow_dns_stops(self: &Arc<Self>, tasks: &Tasks, answers: AnswersSource) {
+    pub(crate) fn start_dns_outage_injector(
+        self: &Arc<Self>,
+        tasks: &Tasks,
+        answers: AnswersSource,
+    ) {
         let stop = Arc::new(DnsOutageInjector { runner: self.clone(), answers });
         tasks.run("dns-drills", stop, DnsOutageInjector::run);
     }
 
     async fn run(self: Arc<Self>) {
-        tokio::join!(self.obey_cuts(), self.watch_answers(), self.watch_dns_stops());
+        tokio::join!(self.obey_cuts(), self.watch_answers(), self.monitor_dns_outage_drills());
         // The group has ended on this agent, and the task soon ends too.
         std::future::pending::<()>().await;
     }

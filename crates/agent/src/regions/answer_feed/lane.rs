@@ -361,7 +361,7 @@ impl Lane {
     }
 
     /// Has proxies and pollers get the decisions as current until they are [`STALE`].
-    pub(super) fn confirm_decisions(&self) {
+    pub(super) fn mark_decisions_current(&self) {
         self.publisher.confirm_decisions(STALE.saturating_sub(self.age().unwrap_or(STALE)));
     }
 

@@ -183,7 +183,7 @@ impl Feed {
         }
         lane.measure();
         if !is_home {
-            lane.confirm_decisions();
+            lane.mark_decisions_current();
         }
         if let Some(bound) = self.stale_after.filter(|_| !is_home) {
             lane.keep_fresh(bound);

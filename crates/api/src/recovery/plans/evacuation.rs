@@ -120,7 +120,7 @@ async fn mark_refusal_if_group_unaffected(
     let view =
         if call.body.dry_run { Ok(context.latest()) } else { context.read(call.within / 2).await };
     let is_return = call.body.evacuation.as_ref().is_some_and(|evacuation| evacuation.back);
-    if view.ok().is_none_or(|view| affects_group(&view, region, is_return)) {
+    if view.ok().is_none_or(|view| evacuation_affects_local_group(&view, region, is_return)) {
         return status;
     }
     info.metadata.insert(UNAFFECTED_DETAIL.to_owned(), "true".to_owned());
@@ -128,7 +128,7 @@ async fn mark_refusal_if_group_unaffected(
     Status::with_error_details(status.code(), status.message(), details)
 }
 
-fn affects_group(view: &View, region: &RegionName, is_return: bool) -> bool {
+fn evacuation_affects_local_group(view: &View, region: &RegionName, is_return: bool) -> bool {
     if is_return && view.evacuations.get(region).is_some_and(|it| it.is_in_force()) {
         return true;
     }

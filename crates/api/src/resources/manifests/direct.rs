@@ -25,7 +25,7 @@ use crate::server::rate_limit::Limiter;
 
 const APPLY_SERVICE: &str = "/holdfast.v1.RegistryService/ApplyService";
 
-pub(super) struct DirectRegistry {
+pub(super) struct InProcessRegistry {
     registry: Registry,
     access: AccessLayer,
     limiter: Arc<Limiter>,
@@ -33,7 +33,7 @@ pub(super) struct DirectRegistry {
     is_emergency: bool,
 }
 
-impl DirectRegistry {
+impl InProcessRegistry {
     /// Returns `None` if every call of the batch needs the server's layers.
     pub(super) fn new(
         context: &Context,
@@ -53,13 +53,13 @@ impl DirectRegistry {
     }
 }
 
-impl fmt::Debug for DirectRegistry {
+impl fmt::Debug for InProcessRegistry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("DirectRegistry").finish_non_exhaustive()
+        f.debug_struct("InProcessRegistry").finish_non_exhaustive()
     }
 }
 
-impl LocalRegistry for DirectRegistry {
+impl LocalRegistry for InProcessRegistry {
     fn admit(&self, request: &mut Request<pb::ApplyServiceRequest>) -> bool {
         let context = &self.registry.0;
         if !context.latest().region_groups.is_empty()
@@ -68,7 +68,7 @@ impl LocalRegistry for DirectRegistry {
             return false;
         }
         let mut caller = self.caller.clone();
-        if !self.access.allows_change(&mut caller, APPLY_SERVICE) {
+        if !self.access.allows_write_request(&mut caller, APPLY_SERVICE) {
             return false;
         }
         // The receipt of an emergency change is added by the server.

@@ -42,14 +42,14 @@ pub(super) async fn parse(
             .map_err(|problem| vec![invalid("declarations", &problem)]),
     });
     let mut documents = documents?;
-    let mut errors = Vec::from_iter(pattern_cost_error(&documents));
+    let mut errors = Vec::from_iter(regex_cost_limit_error(&documents));
     drop(turn);
     if let Some(mut upload) = upload {
         let refused = |problem: String| vec![invalid("declarations", &problem)];
         while let Some(batch) = upload.next_batch().await.map_err(refused)? {
             let _turn = PARSER_LOCK.lock().await;
             let batch = decode_declarations(&batch).map_err(refused)?;
-            errors.extend(pattern_cost_error(&batch));
+            errors.extend(regex_cost_limit_error(&batch));
             documents.extend(batch);
         }
     }
@@ -110,7 +110,7 @@ fn decode_declarations(declarations: &[pb::Declaration]) -> Result<Vec<Manifest>
     Ok(documents)
 }
 
-fn pattern_cost_error(documents: &[Manifest]) -> Option<pb::ManifestError> {
+fn regex_cost_limit_error(documents: &[Manifest]) -> Option<pb::ManifestError> {
     let checks = documents.iter().filter_map(|document| match document {
         Manifest::Service(service) => Some(&service.checks),
         _ => None,

@@ -66,7 +66,7 @@ fn find_backups_in_directory(dir: &Path, levels: usize) -> io::Result<Vec<PathBu
 /// Returns the newest backup by group name.
 ///
 /// An unreadable file is an error, because skipping it could silently restore an older state.
-pub(crate) fn load_newest_per_group(
+pub(crate) fn load_newest_backup_per_group(
     paths: &[PathBuf],
     keys: &DecryptionKeys,
     cluster: &str,
@@ -83,12 +83,12 @@ pub(crate) fn load_newest_per_group(
     }
     let groups = groups.into_iter();
     groups
-        .map(|(group, found)| Ok((group, Backup::read(&newest_series(found), keys, None)?)))
+        .map(|(group, found)| Ok((group, Backup::read(&newest_backup_chain(found), keys, None)?)))
         .collect()
 }
 
 /// The newest file, and the earlier ones that have the rest of its audit log.
-fn newest_series(mut found: Vec<(PathBuf, BackupHeader)>) -> Vec<PathBuf> {
+fn newest_backup_chain(mut found: Vec<(PathBuf, BackupHeader)>) -> Vec<PathBuf> {
     found.sort_by_key(|(_, header)| (header.generation, header.known_until, header.index));
     let mut series = Vec::new();
     let mut next = found.last();

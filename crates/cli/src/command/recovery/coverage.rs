@@ -127,7 +127,7 @@ fn with_lists(
             .with("gaps", gaps.collect())
             .with("backlog", backlog_json(backlog))
             .with("waivers", waiver_data(backlog))
-            .with("exceptions", exceptions_json(backlog)),
+            .with("exceptions", coverage_exceptions_json(backlog)),
     }
 }
 
@@ -216,7 +216,7 @@ fn waiver_table(backlog: &Backlog<'_>, limit: usize) -> Table {
     table
 }
 
-fn exceptions_json(backlog: &Backlog<'_>) -> Value {
+fn coverage_exceptions_json(backlog: &Backlog<'_>) -> Value {
     let rows = backlog.exceptions.iter().map(|exception| {
         json!({
             "kind": exception.resource.kind.noun(),

@@ -22,7 +22,10 @@ fn stored_heartbeat(status: &ServiceStatus, target: &Target) -> Option<(Timestam
     Some((Timestamp(u64::from(check.reported_at_secs) * 1000), ttl))
 }
 
-pub(super) fn expires_at(status: &ServiceStatus, target: &Target) -> Option<Timestamp> {
+pub(super) fn stored_heartbeat_expiry(
+    status: &ServiceStatus,
+    target: &Target,
+) -> Option<Timestamp> {
     stored_heartbeat(status, target).map(|(at, ttl)| at + ttl)
 }
 

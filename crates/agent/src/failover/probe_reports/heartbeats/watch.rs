@@ -67,7 +67,7 @@ fn watched(status: &ServiceStatus) -> Vec<Watched> {
             let service = status.spec.id.clone();
             let endpoint = endpoint.endpoint.clone();
             let target = Target { service, endpoint, check: name.clone() };
-            let expires_at = durable::expires_at(status, &target);
+            let expires_at = durable::stored_heartbeat_expiry(status, &target);
             Watched { target, ttl, verdict: verdict.unwrap_or_default(), spared, expires_at }
         })
     };

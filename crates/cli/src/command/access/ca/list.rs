@@ -34,7 +34,7 @@ struct Row {
 pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure> {
     let (store, now) = (Store(&args.dir), clock::now());
     let mut rows = filed(store);
-    check_directory(args, &rows)?;
+    check_certificate_directory(args, &rows)?;
     let asked = match args.offline {
         true => Ok(Usage::default()),
         false => async { Usage::ask(&session.client()?).await }.await,
@@ -65,7 +65,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Result<Page, Failure>
 }
 
 /// Errors: the directory cannot be read, or it is the only source and has no certificate.
-fn check_directory(args: &Args, rows: &[Row]) -> Result<(), Failure> {
+fn check_certificate_directory(args: &Args, rows: &[Row]) -> Result<(), Failure> {
     let dir = args.dir.display();
     // Listing the cluster's certificates works from any working directory.
     let is_needed = args.offline || args.dir != Path::new(".");
@@ -163,7 +163,7 @@ mod tests {
     #[test]
     fn a_missing_or_empty_directory_is_reported() {
         let empty = tempfile::tempdir().expect("a directory");
-        let check = |dir, offline| check_directory(&Args { dir, offline }, &[]);
+        let check = |dir, offline| check_certificate_directory(&Args { dir, offline }, &[]);
         for offline in [false, true] {
             let failure = check(empty.path().join("pki"), offline).expect_err("missing");
             assert!(failure.message().contains("pki"), "{failure}");

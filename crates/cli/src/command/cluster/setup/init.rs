@@ -38,7 +38,7 @@ const PANIC_PERCENT: u32 = 70;
 /// Runs `holdfast init`.
 pub async fn run(args: &InitArgs, session: &Session, check: CheckConfig) -> Outcome {
     if !args.restore.backups.is_empty() {
-        return super::restore::init(args, session, check).await;
+        return super::restore::init_from_backup(args, session, check).await;
     }
     let files = Files::open(&args.host, "init")?;
     let config = match files.configured()? {

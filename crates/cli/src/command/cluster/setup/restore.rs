@@ -30,7 +30,11 @@ use crate::session::{Outcome, Session};
 use crate::survey::needs_join_or_restore;
 
 /// Runs `holdfast init --restore`.
-pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig) -> Outcome {
+pub(super) async fn init_from_backup(
+    args: &InitArgs,
+    session: &Session,
+    check: CheckConfig,
+) -> Outcome {
     let keys = keys::load(args.restore.keys.as_deref().ok_or_else(|| {
         Failure::usage("a restore needs the lost cluster's keys")
             .next("add --keys DIR, with your copy of the directory keep-offline")
@@ -77,7 +81,7 @@ pub(super) async fn init(args: &InitArgs, session: &Session, check: CheckConfig)
     let glue = if files.is_unfinished() { zone::glue(&args.host, &config) } else { Vec::new() };
     let (zones, left_out) = zone::serve(&client, &members, &host.name, &glue).await?;
     let token =
-        init::token(&files, &client, remaining_host_count(&global.state).max(args.hosts - 1))
+        init::token(&files, &client, count_hosts_to_rejoin(&global.state).max(args.hosts - 1))
             .await?;
     let pending = regions::restore::pending(&client).await?;
     files.finish()?;
@@ -118,7 +122,7 @@ fn read(
     keys: &DecryptionKeys,
     cluster: &str,
 ) -> Result<BTreeMap<String, Backup>, Failure> {
-    let backups = newest::load_newest_per_group(&args.backups, keys, cluster)?;
+    let backups = newest::load_newest_backup_per_group(&args.backups, keys, cluster)?;
     for Backup { series, .. } in backups.values() {
         restore::check_audit_log_complete(&args.into(), series)?;
         let mut needed = series.newest().sealing_keys.iter();
@@ -140,7 +144,7 @@ async fn create(
 ) -> Result<Table, Failure> {
     let host = Host::detect(files.args)?;
     check_ca_not_superseded(state, keys)?;
-    check_permissions(state, &host)?;
+    check_operator_can_add_hosts(state, &host)?;
     // The operator may have put the only copy of the keys there.
     files.begin(&[files::OFFLINE])?;
     let mut config = init::install_credentials(files, &host, keys)?;
@@ -183,7 +187,7 @@ fn check_ca_not_superseded(state: &State, keys: &ClusterKeys) -> Result<(), Fail
 }
 
 /// Errors: the backup's bindings would not let this host's operator add the other hosts.
-fn check_permissions(state: &State, host: &Host) -> Result<(), Failure> {
+fn check_operator_can_add_hosts(state: &State, host: &Host) -> Result<(), Failure> {
     let operator = Actor::new(ActorKind::Person, host_operator_name(&host.name));
     let operator = Actor { groups: vec![ADMINS.to_owned()], ..operator };
     let view = State::restore(state.snapshot().clone()).view();
@@ -242,7 +246,7 @@ fn declared_name_server_warnings(zones: &[Zone], state: &State) -> Vec<String> {
 }
 
 /// The number of joins that give the cluster its former size.
-fn remaining_host_count(state: &State) -> u32 {
+fn count_hosts_to_rejoin(state: &State) -> u32 {
     let members = u32::try_from(state.snapshot().membership.members.len()).unwrap_or(u32::MAX);
     members.saturating_sub(1).min(ReusableToken::MOST_USES)
 }

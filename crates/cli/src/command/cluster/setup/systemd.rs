@@ -20,7 +20,7 @@ const UNIT_FILE: &str = "/etc/systemd/system/holdfast.service";
 const DROP_INS: &str = "/etc/systemd/system/holdfast.service.d";
 
 /// Returns the reason if this command cannot manage the service.
-fn reason_not_manageable(files: &Files<'_>) -> Option<&'static str> {
+fn reason_systemd_unusable(files: &Files<'_>) -> Option<&'static str> {
     let reasons = [
         (files.args.no_systemd, "--no-systemd was given"),
         (
@@ -35,7 +35,7 @@ fn reason_not_manageable(files: &Files<'_>) -> Option<&'static str> {
 
 /// Whether the service runs, and this command can stop it.
 pub(super) fn is_active(files: &Files<'_>) -> bool {
-    reason_not_manageable(files).is_none()
+    reason_systemd_unusable(files).is_none()
         && run("systemctl", &["is-active", "holdfast.service"]).is_ok()
 }
 
@@ -45,7 +45,7 @@ pub(super) fn stop() -> Result<(), Failure> {
 
 /// Starts the agent. Returns the reason if the operator has to start it instead.
 pub(super) fn start(files: &Files<'_>) -> Result<Option<&'static str>, Failure> {
-    if let Some(why) = reason_not_manageable(files) {
+    if let Some(why) = reason_systemd_unusable(files) {
         return Ok(Some(why));
     }
     progress("starting holdfast.service");

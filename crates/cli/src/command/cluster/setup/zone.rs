@@ -44,7 +44,7 @@ pub(super) async fn serve(
         let Ok(own) = name.child(agent) else { continue };
         let own = NameServer { name: own, addresses: addresses.to_vec() };
         let zone = match entry.follows_members {
-            true => Some(await_derived_name_server(client, &name, &own, &mut polling).await?),
+            true => Some(await_name_server_in_zone(client, &name, &own, &mut polling).await?),
             false => add_to_declared_name_servers(client, &name, &own, members).await?,
         };
         let Some(zone) = zone else { continue };
@@ -68,7 +68,7 @@ fn lacks_name_server(zone: &Zone, own: &NameServer) -> bool {
 }
 
 /// Waits until the cluster has added this agent to a zone that follows the members.
-async fn await_derived_name_server(
+async fn await_name_server_in_zone(
     client: &Client,
     name: &DnsName,
     own: &NameServer,

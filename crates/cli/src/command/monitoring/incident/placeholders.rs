@@ -30,7 +30,7 @@ pub(super) const PLACEHOLDERS: [(&str, Fill); 19] = [
     ("review", |answer| review(&incident(answer))),
     ("facts", |answer| list(facts(&incident(answer)), "")),
     ("impact", impact),
-    ("budget", describe_spent_budget),
+    ("budget", describe_spent_error_budgets),
     ("times", measured),
     ("decisions", decisions),
     ("changes", changes),
@@ -108,7 +108,7 @@ fn impact(answer: &pb::GetIncidentResponse) -> String {
     list(answer.impact.iter().map(line).collect(), "No service was completely down.")
 }
 
-fn describe_spent_budget(answer: &pb::GetIncidentResponse) -> String {
+fn describe_spent_error_budgets(answer: &pb::GetIncidentResponse) -> String {
     let line = |budget: &pb::SpentBudget| {
         let percent = budget.spent_ppm as f64 / 10_000.0;
         let days = budget.window_ms / 86_400_000;

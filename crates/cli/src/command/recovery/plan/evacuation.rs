@@ -110,7 +110,7 @@ struct Report<'a> {
 impl Report<'_> {
     async fn print(&self, groups: &[pb::GroupEvacuation]) -> Outcome {
         if let [only] = groups {
-            let own = self.buffered_group_session(&only.group);
+            let own = self.session_with_buffered_output(&only.group);
             let outcome = self.group(&own, only).await;
             own.out.release()?;
             return outcome;
@@ -126,7 +126,7 @@ impl Report<'_> {
         let mut overall = Ok(Exit::Success);
         for result in groups {
             let name = &result.group;
-            let own = self.buffered_group_session(name);
+            let own = self.session_with_buffered_output(name);
             let outcome = self.group(&own, result).await;
             let mut part = GroupPart::of(name.clone(), &own.out);
             let outcome = outcome.map_err(|failure| {
@@ -144,7 +144,7 @@ impl Report<'_> {
     }
 
     /// Returns a session that holds its pages back, and whose advice names the group if it must.
-    fn buffered_group_session(&self, group: &str) -> Session {
+    fn session_with_buffered_output(&self, group: &str) -> Session {
         let mut own = self.session.holding(self.client.in_group(group));
         if self.client.sole_group().is_some() {
             own.out.aims_advice = true;
