@@ -107,12 +107,12 @@ pub trait Consensus: Send + Sync + 'static {
     ) -> Result<Declared, Rejection>;
 
     /// A copy of the applied data; `None` if the implementation has no dry-run sessions.
-    fn fork_state(&self) -> Option<holdfast_state::Fork> {
+    fn fork_state(&self) -> Option<holdfast_state::StateFork> {
         None
     }
 
     /// Returns `true` if this agent has applied an actor's `RecordAcceptance` with this request id.
-    fn has_acceptance(&self, _actor: &Actor, _id: RequestId) -> bool {
+    fn is_request_acceptance_recorded(&self, _actor: &Actor, _id: RequestId) -> bool {
         false
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_cli::clock;
-use holdfast_wire::ca::{Authority, CertificateRole, Subject, Terms};
+use holdfast_wire::ca::{Authority, CertificateRole, CertificateTerms, Subject};
 use holdfast_wire::pb::v1::RenewCertificateRequest;
 use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
 use tonic::transport::Endpoint;
@@ -35,7 +35,8 @@ fn issue_aged(sandbox: &Sandbox, role: CertificateRole, name: &str, temporary: b
     let subject =
         Subject { role, name: name.into(), groups: vec![], dns_names: vec![], addresses: vec![] };
     let then = clock::now().before(Duration::from_secs(25 * 86_400));
-    let terms = Terms { temporary, ..Terms::days(30).expect("possible") };
+    let terms =
+        CertificateTerms { temporary, ..CertificateTerms::valid_for_days(30).expect("possible") };
     let issued = authority.issue_with_terms(&subject, then, terms).expect("issued");
     write(sandbox, &format!("{name}.pem"), &issued.cert_pem);
     write(sandbox, &format!("{name}.key"), &issued.key_pem);
@@ -72,7 +73,7 @@ async fn workloads_and_the_operators_of_members_renew_and_nobody_else() {
             sandbox.printed(&format!("status --cert {name}.pem --key {name}.key"), "table");
             Some(certificate(sandbox, name)).filter(|new| new.ends > old.ends)
         });
-        assert_eq!(Terms::of(&new), Terms::of(&old));
+        assert_eq!(CertificateTerms::of(&new), CertificateTerms::of(&old));
         write(sandbox, &format!("{name}.old"), &old.pem());
     }
 

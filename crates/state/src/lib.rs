@@ -41,7 +41,7 @@ pub use failover::preview::AnswerChange;
 pub use log::command::{Actor, ActorKind, Command, Entry, Outcome, Rejection, Reply};
 pub use monitoring::conditions::{Condition, Conditions, conditions};
 pub use pipeline::deadlines::Deadline;
-pub use pipeline::{Applied, Decided, Fork, State};
+pub use pipeline::{Applied, Decided, State, StateFork};
 pub use recovery::check_safety::{check_order_rules, check_placement, rule_against_move};
 pub use store::checksum::Sum;
 pub use store::replies::StoredReply;

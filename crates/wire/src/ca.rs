@@ -21,7 +21,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
-pub use self::terms::{OPERATOR_PREFIX, Terms, host_operator_name};
+pub use self::terms::{CertificateTerms, OPERATOR_PREFIX, host_operator_name};
 use crate::tls::CertificateFacts;
 
 /// The longest validity, in days: a hundred years.
@@ -152,7 +152,7 @@ impl Authority {
     ) -> Result<Self, CaError> {
         check_name("the cluster's name", cluster)?;
         let key = KeyPair::generate().map_err(library)?;
-        let (mut params, _) = parameters(name, now, Terms::days(days)?)?;
+        let (mut params, _) = parameters(name, now, CertificateTerms::valid_for_days(days)?)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.subject_alt_names = vec![uri(format!("spiffe://{cluster}"))?];
@@ -211,7 +211,7 @@ impl Authority {
     /// Makes a key and signs a certificate for it, which ends with the authority's at the latest. Errors: a name or the
     /// validity is not possible, or the authority has ended.
     pub fn issue(&self, subject: &Subject, now: Timestamp, days: u32) -> Result<Issued, CaError> {
-        self.issue_with_terms(subject, now, Terms::days(days)?)
+        self.issue_with_terms(subject, now, CertificateTerms::valid_for_days(days)?)
     }
 
     /// As [`Authority::issue`], on these terms.
@@ -219,7 +219,7 @@ impl Authority {
         &self,
         subject: &Subject,
         now: Timestamp,
-        terms: Terms,
+        terms: CertificateTerms,
     ) -> Result<Issued, CaError> {
         let key = KeyPair::generate().map_err(library)?;
         let (cert_pem, expires) = self.sign(subject, &key, now, terms)?;
@@ -234,7 +234,7 @@ impl Authority {
         now: Timestamp,
         days: u32,
     ) -> Result<String, CaError> {
-        self.certify_with_terms(subject, public_key, now, Terms::days(days)?)
+        self.certify_with_terms(subject, public_key, now, CertificateTerms::valid_for_days(days)?)
     }
 
     /// As [`Authority::certify`], on these terms.
@@ -243,7 +243,7 @@ impl Authority {
         subject: &Subject,
         public_key: &[u8],
         now: Timestamp,
-        terms: Terms,
+        terms: CertificateTerms,
     ) -> Result<String, CaError> {
         let key = SubjectPublicKeyInfo::from_der(public_key).map_err(library)?;
         Ok(self.sign(subject, &key, now, terms)?.0)
@@ -254,7 +254,7 @@ impl Authority {
         subject: &Subject,
         key: &impl PublicKeyData,
         now: Timestamp,
-        terms: Terms,
+        terms: CertificateTerms,
     ) -> Result<(String, Timestamp), CaError> {
         check_name("the holder's name", &subject.name)?;
         let (mut params, mut expires) = parameters(&subject.name, now, terms)?;
@@ -365,7 +365,7 @@ fn why_no_key(text: &str, error: &rcgen::Error) -> String {
 fn parameters(
     name: &str,
     now: Timestamp,
-    terms: Terms,
+    terms: CertificateTerms,
 ) -> Result<(CertificateParams, Timestamp), CaError> {
     let epoch = rcgen::date_time_ymd(1970, 1, 1);
     let begins = Duration::from_secs(now.before(BACKDATED).0 / 1000);

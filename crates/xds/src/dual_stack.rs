@@ -38,7 +38,7 @@ impl<'a> FallbackAddresses<'a> {
     /// Chooses the fallback for an address: from its endpoint, else from its pool, else from any.
     ///
     /// The closest weight wins, so that a canary does not inherit a large share.
-    pub(crate) fn choose(
+    pub(crate) fn choose_fallback(
         &mut self,
         address: SocketAddr,
         pool: &ServingPool,

@@ -140,7 +140,7 @@ pub(crate) fn endpoints(
             let mut sub_zone = vec![endpoint.name.to_string()];
             let mut lb_endpoints = Vec::new();
             for address in new {
-                let fallback = fallbacks.choose(address, pool, endpoint);
+                let fallback = fallbacks.choose_fallback(address, pool, endpoint);
                 sub_zone.extend(fallback.as_ref().map(ToString::to_string));
                 lb_endpoints.push(lb_endpoint(address, fallback));
             }

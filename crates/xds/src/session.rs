@@ -134,7 +134,7 @@ impl Session {
         }
         let is_behind = self.served_at.elapsed() >= REDIRECT_AFTER;
         if is_behind || self.max_stream_age().is_some_and(|age| self.started.elapsed() >= age) {
-            return Err(self.redirect());
+            return Err(self.redirect_to_other_agent());
         }
         Ok(())
     }
@@ -159,7 +159,7 @@ impl Session {
         (!groups.is_empty()).then_some(PARTLY_STALE_REDIRECT_AFTER)
     }
 
-    fn redirect(&self) -> Status {
+    fn redirect_to_other_agent(&self) -> Status {
         // Only gRPC subscribes to listeners. Envoy picks another agent by itself.
         if let Some(peer) = self.peer
             && self.subscriptions.contains_key(&Kind::Listener)

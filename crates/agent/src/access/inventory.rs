@@ -11,7 +11,7 @@ use holdfast_state::access::credentials::{CredentialChange, Credentials};
 use holdfast_state::access::inventory::KnownCertificate;
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::CREDENTIAL_INVENTORY;
-use holdfast_wire::tls::{CertificateFacts, ServerTls, Sighting};
+use holdfast_wire::tls::{CertificateFacts, SeenCertificate, ServerTls};
 use tokio::time::{Instant, sleep};
 
 use crate::context::is_leader;
@@ -70,7 +70,7 @@ impl CertificateInventoryReporter {
     /// Returns the entries that the inventory lacks, or has in an outdated form.
     fn unrecorded_certificates(
         &mut self,
-        sightings: &[Sighting],
+        sightings: &[SeenCertificate],
         known: &Credentials,
         now: Timestamp,
     ) -> Vec<KnownCertificate> {

@@ -302,7 +302,7 @@ fn stands(view: &View, service: &ServiceId, epoch: Epoch) -> bool {
 /// What is asked about a service's name, in which zone, and what has to come; `None` where it has no answer.
 pub(crate) fn question(view: &View, service: &ServiceId) -> Option<(Lookup, Arc<Zone>, Expected)> {
     let name = &view.services.get(service).filter(|it| !it.spec.dns.external)?.spec.dns.name;
-    let zone = view.zone_for_delegation(&zone_of(&view.answers, name)?.zone.name)?;
+    let zone = view.zone_with_effective_name_servers(&zone_of(&view.answers, name)?.zone.name)?;
     let kinds = [QueryType::A, QueryType::Aaaa];
     let of = |asked| Some((asked, Expected::of(view, name, asked)?));
     let told =

@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::CLIENT_RENEWAL;
 use holdfast_wire::ca::{
-    AGENT_DAYS, Authority, CertificateRole, Subject, Terms, host_operator_name,
+    AGENT_DAYS, Authority, CertificateRole, CertificateTerms, Subject, host_operator_name,
 };
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::{CertificateFacts, ServerTls};
@@ -103,7 +103,7 @@ fn client_certificate_terms(
     authority: &Authority,
     bundle: &[CertificateFacts],
     now: Timestamp,
-) -> Result<Terms, Refusal> {
+) -> Result<CertificateTerms, Refusal> {
     // A connection outlives the certificate of its handshake.
     if shown.ends < now {
         return Err(renewal_refusal("the certificate has expired"));
@@ -120,7 +120,7 @@ fn client_certificate_terms(
         .ok_or_else(|| {
             renewal_refusal("this agent does not hold the key of the certificate's CA")
         })?;
-    let terms = Terms::of(shown);
+    let terms = CertificateTerms::of(shown);
     let ends_with_signer = shown.ends >= signer.ends;
     match (*signer == own, ends_with_signer) {
         (true, true) => {
@@ -131,7 +131,7 @@ fn client_certificate_terms(
             Err(renewal_refusal("more than half of the certificate's lifetime is left"))
         }
         // The old CA cut it short, so its intended lifetime is unknown.
-        (false, true) => Terms::days(AGENT_DAYS).map_err(renewal_refusal),
+        (false, true) => CertificateTerms::valid_for_days(AGENT_DAYS).map_err(renewal_refusal),
         (_, false) => Ok(terms),
     }
 }
@@ -170,7 +170,11 @@ mod tests {
             ("cut short", issued(&old, 200), &new, 90, Some(365)),
         ] {
             let terms = client_certificate_terms(&shown, signing, &bundle, day(today)).ok();
-            assert_eq!(terms, days.map(|days| Terms::days(days).unwrap()), "{case}");
+            assert_eq!(
+                terms,
+                days.map(|days| CertificateTerms::valid_for_days(days).unwrap()),
+                "{case}"
+            );
         }
     }
 

@@ -147,12 +147,12 @@ impl Consensus for Group {
         Self::check_service(self, service, if_revision)
     }
 
-    fn fork_state(&self) -> Option<holdfast_state::Fork> {
+    fn fork_state(&self) -> Option<holdfast_state::StateFork> {
         Some(Self::fork_state(self))
     }
 
-    fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
-        Self::has_acceptance(self, actor, id)
+    fn is_request_acceptance_recorded(&self, actor: &Actor, id: RequestId) -> bool {
+        Self::is_request_acceptance_recorded(self, actor, id)
     }
 
     fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {

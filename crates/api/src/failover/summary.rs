@@ -53,7 +53,7 @@ pub(super) fn encode_full_summary(
     });
     let overrides = summary.overrides.iter().map(|it| pb::OverrideSummary {
         text: it.describe(view, &status.spec, now),
-        end_command: it.end_command(view, &status.spec.id),
+        end_command: it.command_to_end_override(view, &status.spec.id),
         ..encode_override_summary(it, full_override_record)
     });
     let failover = brief.failover.map(|failover| pb::FailoverReadiness {

@@ -85,7 +85,7 @@ impl Session {
         if let Command::ApplyResource { resource, .. } = entry.command.change() {
             status_pages::check_receiver(resource, &self.state.snapshot().resources)?;
         }
-        let changed = self.state.rehearse(entry)?;
+        let changed = self.state.dry_run_entry(entry)?;
         self.changes.extend(entry.request_id.filter(|_| changed));
         Ok(changed)
     }
@@ -152,7 +152,7 @@ impl Sessions {
         let mut session = self.take(named.id, &entry.actor, group)?;
         let changed = match entry.command.change() {
             Command::ApplyResource { resource, .. } if named.is_inherited => {
-                session.state.rehearse_inherited_resource(entry, resource);
+                session.state.inherit_resource_for_dry_run(entry, resource);
                 Ok(false)
             }
             _ => session.simulate_entry(entry),

@@ -163,7 +163,7 @@ impl ValidationContext<'_> {
         let manifest = manifest.map_err(|error| Refusal::field("spec", error.to_string()))?;
         let id = self.acceptance_id(&manifest);
         let hooks = hooks_for_kind(&view, proposed.kind());
-        if hooks.is_empty() || context.deps.agreement.has_acceptance(actor, id) {
+        if hooks.is_empty() || context.deps.agreement.is_request_acceptance_recorded(actor, id) {
             return Ok(());
         }
         self.call_hooks(&hooks, &manifest).await?;

@@ -250,7 +250,7 @@ impl From<Rejection> for Refusal {
                 format!("{name} does not exist, so it has no revision {expected}")
             }
             Rejection::NotFound { kind, .. } if kind == "pause" => {
-                pause_not_found_message(rejection.missing_pause_scope())
+                pause_not_found_message(rejection.scope_of_missing_pause())
             }
             _ => rejection.to_string(),
         };
@@ -299,7 +299,7 @@ fn pause_not_found_message(scope: Option<&str>) -> String {
 
 /// What makes room for more of what has reached its limit.
 fn room_for(what: &str) -> &'static str {
-    match LimitKind::from_stored(what) {
+    match LimitKind::from_stored_name(what) {
         Some(LimitKind::OpenIncidents) => "close resolved incidents with `holdfast incident close`",
         Some(LimitKind::Overrides) => {
             "clear overrides that are no longer needed with `holdfast override clear`"

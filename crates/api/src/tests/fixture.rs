@@ -302,12 +302,12 @@ impl Consensus for Replica {
         self.state.lock().expect("not poisoned").check_service(service, if_revision)
     }
 
-    fn fork_state(&self) -> Option<holdfast_state::Fork> {
+    fn fork_state(&self) -> Option<holdfast_state::StateFork> {
         Some(self.state.lock().expect("not poisoned").fork())
     }
 
-    fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
-        self.state.lock().expect("not poisoned").has_acceptance(actor, id)
+    fn is_request_acceptance_recorded(&self, actor: &Actor, id: RequestId) -> bool {
+        self.state.lock().expect("not poisoned").is_request_acceptance_recorded(actor, id)
     }
 
     fn may(&self, actor: &Actor, command: &Command) -> Result<(), Rejection> {

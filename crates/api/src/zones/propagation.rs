@@ -36,7 +36,7 @@ pub(crate) async fn check(
     }
     let apex = zone_of(&view.answers, &name).map(|zone| zone.zone.name.clone());
     let zone = &apex
-        .and_then(|apex| view.zone_for_delegation(&apex))
+        .and_then(|apex| view.zone_with_effective_name_servers(&apex))
         .ok_or_else(|| Refusal::not_found(ENCLOSING_ZONE, &request.name))?;
     let unknown = || Refusal::not_found("name", &request.name);
     Expected::of(&view, &name, asked).ok_or_else(unknown)?;

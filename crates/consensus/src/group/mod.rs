@@ -323,8 +323,8 @@ impl Group {
     }
 
     /// Returns `true` if this agent has applied an actor's `RecordAcceptance` with this request id.
-    pub fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
-        self.0.machine.has_acceptance(actor, id)
+    pub fn is_request_acceptance_recorded(&self, actor: &Actor, id: RequestId) -> bool {
+        self.0.machine.is_request_acceptance_recorded(actor, id)
     }
 
     /// Checks whether an actor may propose a command, with the state of this agent.
@@ -416,7 +416,7 @@ impl Group {
     }
 
     /// Returns a copy of the applied state, on which to validate declarations.
-    pub fn fork_state(&self) -> holdfast_state::Fork {
+    pub fn fork_state(&self) -> holdfast_state::StateFork {
         self.0.machine.fork_state()
     }
 

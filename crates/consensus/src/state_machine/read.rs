@@ -55,8 +55,8 @@ impl StateMachine {
         self.lock().state.check_zone(zone, if_revision)
     }
 
-    pub(crate) fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
-        self.lock().state.has_acceptance(actor, id)
+    pub(crate) fn is_request_acceptance_recorded(&self, actor: &Actor, id: RequestId) -> bool {
+        self.lock().state.is_request_acceptance_recorded(actor, id)
     }
 
     /// Errors: the actor may not do this, as far as the log is applied.
@@ -156,7 +156,7 @@ impl StateMachine {
         self.lock().state.snapshot().clone()
     }
 
-    pub(crate) fn fork_state(&self) -> holdfast_state::Fork {
+    pub(crate) fn fork_state(&self) -> holdfast_state::StateFork {
         self.lock().state.fork()
     }
 

@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use holdfast_client::Client;
 use holdfast_wire::pb::v1 as pb;
-use holdfast_wire::tls::presented_chain;
+use holdfast_wire::tls::fetch_unverified_certificate_chain;
 
 use super::{MAX_ACK_AGE_MS, MEMBER_TIMEOUT, Member, Survey};
 
@@ -50,7 +50,11 @@ async fn describe_ca_mismatch(client: &Client, cluster: &str, member: &Member) -
         return None;
     }
     let own = client.connection().security.material()?;
-    let chain = presented_chain(api_address.parse().ok()?, client.within(MEMBER_TIMEOUT)).await;
+    let chain = fetch_unverified_certificate_chain(
+        api_address.parse().ok()?,
+        client.within(MEMBER_TIMEOUT),
+    )
+    .await;
     let is_same_name = chain.first()?.identity.as_ref()?.cluster.as_deref() == Some(cluster);
     let is_ours = chain.iter().any(|one| own.authorities().iter().any(|ca| one.is_signed_by(ca)));
     (is_same_name && !is_ours).then(|| {

@@ -49,7 +49,7 @@ impl Memory<'_> {
 
 impl<'a> Pipeline<'a> {
     fn is_spillover_enabled(&self) -> bool {
-        self.inputs.spec.failover.without_headroom.spills()
+        self.inputs.spec.failover.without_headroom.spills_to_later_pools()
     }
 
     fn weight_limit(&self, endpoint: &EndpointName) -> Option<u8> {

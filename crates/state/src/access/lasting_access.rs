@@ -136,7 +136,7 @@ impl State {
         let unset = PoolAdmission::default();
         stored.iter().chain(pools).any(|pool| {
             let old = pool_admission(stored, &pool.name).unwrap_or(&unset);
-            !pool_admission(pools, &pool.name).unwrap_or(&unset).is_within(old)
+            !pool_admission(pools, &pool.name).unwrap_or(&unset).is_at_least_as_strict_as(old)
         })
     }
 

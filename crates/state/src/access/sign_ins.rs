@@ -65,14 +65,14 @@ pub fn is_federated(subject: &str) -> bool {
 }
 
 /// Returns the form in which revocations compare a subject. Providers vary the case of addresses.
-pub fn revocation_key(subject: &str) -> String {
+pub fn normalize_subject(subject: &str) -> String {
     if is_federated(subject) { subject.to_ascii_lowercase() } else { subject.into() }
 }
 
 impl Credentials {
     /// Returns the time at which an actor's ID tokens and sessions were last revoked.
     pub fn subject_revocation_time(&self, actor: &Actor) -> Option<Timestamp> {
-        self.revoked_subjects.get(&revocation_key(&actor.subject())).copied()
+        self.revoked_subjects.get(&normalize_subject(&actor.subject())).copied()
     }
 
     /// Returns `true` if the actor's ID token that was issued at this time is revoked.

@@ -255,7 +255,7 @@ fn deliveries_for_alert<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySumma
 }
 
 /// Returns a provider that answers with no working endpoint, although one is up.
-fn provider_outage<'a>(view: &'a View, key: &AlertKey) -> Option<DeliverySummary<'a>> {
+fn delivery_causing_outage<'a>(view: &'a View, key: &AlertKey) -> Option<DeliverySummary<'a>> {
     let status = view.services.get(&key.service()?)?;
     status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
     deliveries_for_alert(view, key).into_iter().find(|it| it.outage() == Outage::Major)
@@ -370,7 +370,7 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     }
     let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
     let why = why.or_else(|| pin_blocking_failover(view, key).map(|pin| pin.to_string()));
-    let why = provider_outage(view, key).map(|it| it.describe(view)).or(why);
+    let why = delivery_causing_outage(view, key).map(|it| it.describe(view)).or(why);
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
         return format!("{service} has no primary: only standbys are up");
@@ -519,7 +519,7 @@ pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
     if key.tested().is_some() {
         return format!("{program} alert list");
     }
-    if key.family() == Some(F::ServiceDown) && provider_outage(view, key).is_some() {
+    if key.family() == Some(F::ServiceDown) && delivery_causing_outage(view, key).is_some() {
         return format!("{program} dns providers");
     }
     let service = key.service();

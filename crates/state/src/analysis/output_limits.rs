@@ -27,7 +27,7 @@ pub fn provider_warning(
     } else if exceeds_weight_ratio(service, PROVIDER_MAX_RATIO) {
         lost.push(format!("weights beyond {PROVIDER_MAX_RATIO}:1"));
     }
-    if is_plain && service.failover.without_headroom.spills() {
+    if is_plain && service.failover.without_headroom.spills_to_later_pools() {
         lost.push("traffic spillover between pools".into());
     }
     let has_only_hosts = service.endpoints().all(|(_, it)| it.address.host_name().is_some());

@@ -42,7 +42,7 @@ use crate::log::command::{Command, Rejection, Reply};
 use crate::log::event::Event;
 use crate::resources::window_schedule::Plan;
 use crate::{OpinionHistory, OpinionStep};
-use group::Group;
+use group::SimulatedCluster;
 pub use moves::{AnswerMove, AnswerMoves, MovePair, paired};
 use verdicts::Verdicts;
 
@@ -54,13 +54,13 @@ const MOST_NAMED: usize = 100;
 const REASON: &str = "a replay";
 
 /// Returns a new schedule for a window, if the given one is missing or outdated at this time.
-pub type WindowCalendar = fn(&ResourceState, Option<&Plan>, Timestamp) -> Option<Plan>;
+pub type MaintenanceScheduler = fn(&ResourceState, Option<&Plan>, Timestamp) -> Option<Plan>;
 
 /// A replay in progress.
 #[derive(Debug)]
 pub struct PolicyReplay {
     service: Service,
-    group: Group,
+    group: SimulatedCluster,
     verdicts: Verdicts,
     /// The service with those checks that have recorded opinions.
     recorded_part: Option<Service>,
@@ -127,7 +127,7 @@ impl PolicyReplay {
         service.validate().map_err(Rejection::InvalidSpec)?;
         Ok(Self {
             service: service.clone(),
-            group: Group::new(service, since),
+            group: SimulatedCluster::new(service, since),
             verdicts: Verdicts::new(service),
             recorded_part: None,
             steps: VecDeque::new(),
@@ -151,7 +151,7 @@ impl PolicyReplay {
 
     /// Also replays maintenance windows, at the times that the calendar computes.
     #[must_use]
-    pub fn with_calendar(mut self, calendar: WindowCalendar) -> Self {
+    pub fn with_maintenance_scheduler(mut self, calendar: MaintenanceScheduler) -> Self {
         self.group.calendar = Some(calendar);
         self
     }
@@ -334,7 +334,7 @@ impl PolicyReplay {
             Event::ResourceApplied { resource }
                 if resource.spec.kind() == ResourceKind::Maintenance =>
             {
-                if !self.group.declare_window(resource) && steers(&resource.spec) {
+                if !self.group.declare_maintenance_window(resource) && steers(&resource.spec) {
                     named(&mut self.found.windows, &resource.name);
                 }
                 return;

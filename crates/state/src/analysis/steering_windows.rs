@@ -50,11 +50,11 @@ impl<'a> SteeringWindows<'a> {
 
     /// Returns the names of the windows that cover an endpoint of a service.
     pub fn covering(&self, service: &Service) -> Vec<&'a ResourceName> {
-        self.coverage(service).into_iter().map(|(window, _)| window.name).collect()
+        self.endpoints_by_window(service).into_iter().map(|(window, _)| window.name).collect()
     }
 
     /// Returns those windows, each with the endpoints that it covers.
-    pub(super) fn coverage<'s>(
+    pub(super) fn endpoints_by_window<'s>(
         &self,
         service: &'s Service,
     ) -> Vec<(&OpenWindow<'a>, Endpoints<'s>)> {

@@ -25,7 +25,7 @@ pub(crate) use self::blocked::why_blocked;
 pub use self::deliveries::DeliverySummary;
 pub use self::evacuations::{EvacuationSummary, evacuations, reported_placement};
 pub(crate) use self::overrides::OverrideEvaluator;
-use self::overrides::attribution;
+use self::overrides::format_actor_and_reason;
 pub use self::overrides::{OverrideState, OverrideSummary, UnmetReason};
 use self::readiness::ClusterFacts;
 pub use self::readiness::{FailoverObstacle, FailoverReadiness};
@@ -96,7 +96,7 @@ fn vacated_pool(status: &ServiceStatus) -> Option<&PoolName> {
 /// Returns what caused a move, as a clause that can follow "because".
 pub fn describe_move(last: &LastMove) -> String {
     let Some(record) = &last.by else { return describe_cause(last.cause).into() };
-    let attribution = attribution(record);
+    let attribution = format_actor_and_reason(record);
     match &record.owner {
         IntentOwner::Failback => format!("a failback was requested{attribution}"),
         owner if last.has_ended => format!("{owner}{attribution} ended"),

@@ -78,11 +78,11 @@ impl Deed {
     }
 
     /// Creates the record of an agent that has lost its offline overrides and events.
-    pub fn spool_lost(message: String) -> Self {
+    pub fn offline_data_loss(message: String) -> Self {
         Self::Refused { command: READ_SPOOL.into(), reason: "DAMAGED".into(), message }
     }
 
-    pub(crate) fn is_spool_lost(&self) -> bool {
+    pub(crate) fn is_offline_data_loss(&self) -> bool {
         matches!(self, Self::Refused { command, .. } if command == READ_SPOOL)
     }
 

@@ -108,7 +108,7 @@ impl BackupEntry {
     /// Returns `true` if the store is a directory, and neither a bucket nor a command.
     ///
     /// Stored entries have only the description of their store.
-    fn is_in_directory(&self) -> bool {
+    fn is_stored_in_directory(&self) -> bool {
         !self.store.contains("://") && !self.store.starts_with("command ")
     }
 }
@@ -223,7 +223,9 @@ impl BackupLedger {
     /// Removes and returns the backups that exist only on the hosts of lost agents, oldest first.
     pub fn remove_lost_backups(&mut self, is_lost: impl Fn(&str) -> bool) -> Vec<BackupEntry> {
         let is_gone = |entry: &BackupEntry| {
-            is_lost(&entry.agent) && entry.is_in_directory() && !self.is_store_shared(&entry.store)
+            is_lost(&entry.agent)
+                && entry.is_stored_in_directory()
+                && !self.is_store_shared(&entry.store)
         };
         let (gone, kept) = self.entries.iter().cloned().partition(is_gone);
         self.entries = kept;

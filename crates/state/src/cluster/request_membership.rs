@@ -30,7 +30,7 @@ impl State {
         self.check_no_drill(change)?;
         self.check_may_vote(change)?;
         if let MembershipChange::Remove(id) = change {
-            crate::regions::ownership::quorum::check_removal(&self.data, *id)?;
+            crate::regions::ownership::quorum::check_removal_keeps_quorum(&self.data, *id)?;
         }
         if self.joins_from_third_region(change) {
             let safer = SettingsChange { evacuate_by_others: Some(true), ..Default::default() };

@@ -21,7 +21,7 @@ const RESERVATION_PERIOD: Duration = Duration::from_secs(10);
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The part of a budget that one service must leave to others.
-struct ReservedBudget {
+struct HigherTierReservation {
     amount: usize,
     until: Timestamp,
 }
@@ -38,7 +38,7 @@ impl ServiceState {
             return None;
         }
         let served = self.selection.served.iter().filter_map(|it| self.endpoints.get(&it.endpoint));
-        served.filter(|endpoint| endpoint.has_failed()).map(|endpoint| endpoint.since).min()
+        served.filter(|endpoint| endpoint.is_down_or_ejected()).map(|endpoint| endpoint.since).min()
     }
 }
 
@@ -57,10 +57,10 @@ impl State {
     }
 
     /// Returns the time until which a service must wait for the group's budget, if it must.
-    pub(super) fn move_budget_wait_end(&mut self, id: &ServiceId) -> Option<Timestamp> {
+    pub(super) fn move_budget_available_at(&mut self, id: &ServiceId) -> Option<Timestamp> {
         self.group_full_until().or_else(|| {
             let size = self.data.settings.max_moves? as usize;
-            let reserved = self.reserved_budget(id, BlockReason::GroupBudget, size)?;
+            let reserved = self.reservation_for_higher_tiers(id, BlockReason::GroupBudget, size)?;
             (self.data.moves.len() + reserved.amount >= size).then_some(reserved.until)
         })
     }
@@ -72,7 +72,8 @@ impl State {
             removals.room(&self.data.settings, self.index.census.total.all, self.data.at)?;
         let size = room.endpoints + removals.times.len();
         if room.endpoints > 0
-            && let Some(reserved) = self.reserved_budget(id, BlockReason::RemovalBudget, size)
+            && let Some(reserved) =
+                self.reservation_for_higher_tiers(id, BlockReason::RemovalBudget, size)
         {
             room.endpoints = room.endpoints.saturating_sub(reserved.amount);
             room.until = room.until.min(Some(reserved.until));
@@ -80,12 +81,12 @@ impl State {
         Some(room)
     }
 
-    fn reserved_budget(
+    fn reservation_for_higher_tiers(
         &self,
         id: &ServiceId,
         budget: BlockReason,
         size: usize,
-    ) -> Option<ReservedBudget> {
+    ) -> Option<HigherTierReservation> {
         if self.data.logic_version < BUDGETS_BY_TIER {
             return None;
         }
@@ -93,14 +94,15 @@ impl State {
         let failed_at = service.earliest_failure_time();
         // A failback comes after the failovers of all tiers.
         let tier = if failed_at.is_some() { service.tier() } else { u8::MAX };
-        let waiting = self.index.tiers.count_waiting_in_higher_tiers(tier, budget);
+        let waiting = self.index.tiers.count_waiting_higher_tier_services(tier, budget);
         let reserved =
             match failed_at.map(|at| at + RESERVATION_PERIOD.min(self.data.settings.window)) {
                 Some(until) if self.data.at < until => {
-                    let may_fail = self.index.tiers.count_in_higher_tiers(tier).min(size / 2);
-                    ReservedBudget { amount: waiting.max(may_fail), until }
+                    let may_fail =
+                        self.index.tiers.count_unmoved_higher_tier_services(tier).min(size / 2);
+                    HigherTierReservation { amount: waiting.max(may_fail), until }
                 }
-                _ => ReservedBudget { amount: waiting, until: self.data.at + RETRY },
+                _ => HigherTierReservation { amount: waiting, until: self.data.at + RETRY },
             };
         (reserved.amount > 0).then_some(reserved)
     }

@@ -36,7 +36,7 @@ pub(super) struct DecisionWithInputs {
 }
 
 impl State {
-    pub(super) fn run_pipeline(
+    pub(super) fn run_decision_pipeline(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -59,7 +59,7 @@ impl State {
             service.apply_ejections(work, &mut health, &records, now);
             service.prefer_ready_standbys(&mut health);
             if !is_paused {
-                service.activate_placed_pool(&health);
+                service.activate_pool_chosen_by_plan(&health);
             }
             let decision = pipeline::decide(&Inputs {
                 spec: &service.spec,
@@ -145,7 +145,7 @@ impl ServiceState {
     }
 
     /// Makes a pool home at an operator's request, which no gate holds.
-    pub(crate) fn set_home_pool(&mut self, pool: &PoolName) {
+    pub(crate) fn force_active_pool(&mut self, pool: &PoolName) {
         self.admit_healthy_endpoints(pool);
         self.automatic.active = Some(pool.clone());
     }

@@ -60,7 +60,8 @@ impl State {
         let mut updated = Vec::new();
         if dns.external && self.data.logic_version >= PROVIDER_DELIVERY {
             let providers = DnsProvider::providers_for_name(&self.data.resources, &dns.name);
-            updated.extend(providers.map(|(name, _)| self.updated_delivery(service, name)));
+            updated
+                .extend(providers.map(|(name, _)| self.compute_provider_delivery(service, name)));
         }
         if updated != service.deliveries {
             updated.shrink_to_fit();
@@ -69,7 +70,11 @@ impl State {
         }
     }
 
-    fn updated_delivery(&self, service: &ServiceState, provider: &ResourceName) -> Delivery {
+    fn compute_provider_delivery(
+        &self,
+        service: &ServiceState,
+        provider: &ResourceName,
+    ) -> Delivery {
         let now = self.data.at;
         let digest = self.records_digest(service, provider);
         let Some(known) = service.deliveries.iter().find(|it| it.provider == *provider) else {

@@ -72,8 +72,8 @@ impl State {
         touch: Touch,
         stale: &BTreeSet<EndpointName>,
     ) {
-        let budget_full_until = self.move_budget_wait_end(id);
-        let (covered, recheck) = self.evaluate_windows_and_faults(work, id);
+        let budget_full_until = self.move_budget_available_at(id);
+        let (covered, recheck) = self.evaluate_maintenance_and_drills(work, id);
         let Some(service) = self.data.services.get(id) else { return };
         let leader = self.leader_of_moves(id);
         let limits = Limits {
@@ -90,8 +90,8 @@ impl State {
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let decided = match self.data.logic_version >= OVERRIDE_RECORDS {
-            true => self.run_pipeline(work, id, &occasion),
-            false => self.run_frozen_selector(id, &occasion, &covered),
+            true => self.run_decision_pipeline(work, id, &occasion),
+            false => self.run_legacy_selector(id, &occasion, &covered),
         };
         let Some(DecisionWithInputs { mut decision, health, former_records }) = decided else {
             return;
@@ -112,7 +112,7 @@ impl State {
     }
 
     /// Returns what windows may do to a service, and when to ask again. Ends a fault that must yield.
-    fn evaluate_windows_and_faults(
+    fn evaluate_maintenance_and_drills(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -143,7 +143,7 @@ impl State {
             decision;
         self.count_removals(removed);
         let steps = self.published.share_steps(&steps);
-        let cause = cause.unwrap_or(default_cause(touch));
+        let cause = cause.unwrap_or(default_change_cause(touch));
         let reported = if cause == Cause::Ordered && self.is_failover_by_plan(id, &selection) {
             Cause::Failed
         } else {
@@ -206,7 +206,7 @@ impl State {
 }
 
 /// Returns the cause of a change that is not automatic, even if it had to wait for a verdict.
-fn default_cause(touch: Touch) -> Cause {
+fn default_change_cause(touch: Touch) -> Cause {
     match touch {
         Touch::Declared | Touch::Resolved => Cause::Declared,
         Touch::Ordered | Touch::Approved | Touch::Observed => Cause::Ordered,

@@ -24,7 +24,7 @@ impl ExpectedDowntime {
     pub(super) fn covers(&self, name: &EndpointName, endpoint: &EndpointState) -> bool {
         self.is_observed_only
             || endpoint.never_up
-            || endpoint.is_failing() && self.planned.contains(name)
+            || endpoint.is_down_or_failing_probes() && self.planned.contains(name)
     }
 }
 

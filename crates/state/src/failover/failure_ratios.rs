@@ -52,12 +52,12 @@ impl EndpointState {
     }
 
     /// Returns `true` if the endpoint is down or ejected.
-    pub(crate) fn has_failed(&self) -> bool {
+    pub(crate) fn is_down_or_ejected(&self) -> bool {
         self.verdict == Verdict::Down || self.ejected
     }
 
     /// Returns `true` if the endpoint is down, or fails some of its probes.
-    pub(crate) fn is_failing(&self) -> bool {
+    pub(crate) fn is_down_or_failing_probes(&self) -> bool {
         self.verdict == Verdict::Down || self.checks.values().any(|it| it.failure_percent > 0)
     }
 }
@@ -93,8 +93,8 @@ impl ServiceState {
             } else if let Some(reinstated_at) = endpoint.reinstated_at {
                 footing.up_since = footing.up_since.map(|since| since.max(reinstated_at));
                 // It may look clean only because it had no traffic, or the observers restarted.
-                footing.flapping |=
-                    !endpoint.is_failing() && at < reinstated_at + self.spec.failover.hold_down;
+                footing.flapping |= !endpoint.is_down_or_failing_probes()
+                    && at < reinstated_at + self.spec.failover.hold_down;
             }
         }
     }
@@ -104,7 +104,11 @@ impl ServiceState {
         footings: &BTreeMap<EndpointName, EndpointHealth>,
         records: &[Intent],
     ) -> BTreeSet<EndpointName> {
-        if !self.endpoints.values().any(|one| one.verdict == Verdict::Up && one.is_failing()) {
+        if !self
+            .endpoints
+            .values()
+            .any(|one| one.verdict == Verdict::Up && one.is_down_or_failing_probes())
+        {
             return BTreeSet::new();
         }
         let pin = pin_in_force(&self.spec, records).map(|(_, pool)| &pool.name);

@@ -23,7 +23,7 @@ use crate::resources::maintenance::Covered;
 use crate::{ServiceState, State};
 
 impl State {
-    pub(super) fn run_frozen_selector(
+    pub(super) fn run_legacy_selector(
         &mut self,
         id: &ServiceId,
         occasion: &DecisionContext<'_>,
@@ -45,7 +45,7 @@ impl State {
             service.lay_guidance(&mut health, pin.map(|(pool, _)| pool), leader);
             service.prefer_ready_standbys(&mut health);
             if paused_until.is_none() {
-                service.activate_placed_pool(&health);
+                service.activate_pool_chosen_by_plan(&health);
             }
             let limits = service.limits_after_approved_move(occasion);
             let decision = decide(&Inputs {

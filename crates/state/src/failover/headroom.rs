@@ -15,7 +15,7 @@ use crate::{ServiceState, State};
 
 impl State {
     /// Passes a report to the service's next decision, if it counts there.
-    pub(crate) fn apply_headroom(
+    pub(crate) fn apply_headroom_report(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -50,7 +50,7 @@ impl ServiceState {
             let counts = is_idle || served_names.contains(&endpoint.name);
             if counts { self.capacity_percent(&endpoint.name) } else { 0 }
         };
-        let share = if is_idle { Some(0) } else { self.carried_traffic_share(name, report) };
+        let share = if is_idle { Some(0) } else { self.pool_traffic_percent(name, report) };
         let load = u64::from(report.percent) + share.unwrap_or(0);
         let estimate = capacity::capacity_if_all_healthy(pool, load, contribution)?;
         if share.is_some() {
@@ -64,7 +64,7 @@ impl ServiceState {
     /// Returns the percentage of the traffic that a serving pool carries, if that is known.
     ///
     /// Clients and the reporter's metrics lag behind an answer. A full pool may be dropping load.
-    fn carried_traffic_share(&self, pool: &PoolName, report: Headroom) -> Option<u64> {
+    fn pool_traffic_percent(&self, pool: &PoolName, report: Headroom) -> Option<u64> {
         let answer = &self.selection;
         let has_settled =
             report.at.since(self.selected_at) >= self.spec.dns.ttl + Headroom::FRESH_FOR;

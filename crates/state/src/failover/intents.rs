@@ -28,7 +28,7 @@ impl State {
     /// Returns all override records of a service.
     pub(crate) fn service_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let mut records = self.operator_intents(service);
-        for record in self.window_intents(&service.spec) {
+        for record in self.maintenance_window_intents(&service.spec) {
             records.extend(service.split_drain_by_safety_rules(record));
         }
         records.extend(self.lower_ttl_intent(service));
@@ -43,12 +43,12 @@ impl State {
         let overrides = self.orders_of(&service.spec.id);
         let mut records: Vec<Intent> =
             overrides.flat_map(|stored| Intent::from_override(stored, &service.spec)).collect();
-        records.extend(self.plan_intents(service));
+        records.extend(self.recovery_plan_intents(service));
         records.extend(self.evacuation_intents(service));
         records
     }
 
-    fn plan_intents(&self, service: &ServiceState) -> Vec<Intent> {
+    fn recovery_plan_intents(&self, service: &ServiceState) -> Vec<Intent> {
         let Some(placed) = &service.guidance.placement else { return Vec::new() };
         let drain =
             plan_drain_intent(placed, self.data.runs.get(&RunId(placed.run)).map(|run| &**run));
@@ -89,7 +89,7 @@ impl State {
     }
 
     /// Returns what the open maintenance windows ask of a service.
-    pub(super) fn window_intents(&self, spec: &Service) -> Vec<Intent> {
+    pub(super) fn maintenance_window_intents(&self, spec: &Service) -> Vec<Intent> {
         let mut windows = self.index.windows.steering_at(self.data.at).peekable();
         let mut records = Vec::new();
         if windows.peek().is_none() {
@@ -111,8 +111,8 @@ impl State {
                 effect: IntentEffect::Avoid,
                 start: span.from,
                 expiry: Some(span.until),
-                actor: self.window_author(name).unwrap_or_default(),
-                reason: self.window_reason(name).unwrap_or_default(),
+                actor: self.maintenance_window_author(name).unwrap_or_default(),
+                reason: self.maintenance_window_reason(name).unwrap_or_default(),
                 obstacle: None,
             };
             if window.holds_failback {
@@ -130,12 +130,12 @@ impl State {
         records
     }
 
-    fn window_author(&self, name: &ResourceName) -> Option<String> {
+    fn maintenance_window_author(&self, name: &ResourceName) -> Option<String> {
         let revisions = self.data.revisions.get(&format!("maintenance/{name}"))?;
         Some(revisions.last()?.actor.as_ref()?.name.clone())
     }
 
-    fn window_reason(&self, name: &ResourceName) -> Option<String> {
+    fn maintenance_window_reason(&self, name: &ResourceName) -> Option<String> {
         let key = ResourceKey { kind: ResourceKind::Maintenance, name: name.clone() };
         match &self.data.resources.get(&key)?.spec {
             ResourceSpec::Maintenance(window) => Some(window.reason.clone()),

@@ -17,7 +17,7 @@ impl ServiceState {
     ///
     /// One pass over the endpoints is much cheaper than looking up each of them by name.
     pub(crate) fn has_failures(&self) -> bool {
-        self.endpoints.values().any(EndpointState::has_failed)
+        self.endpoints.values().any(EndpointState::is_down_or_ejected)
     }
 
     fn is_down(&self, endpoint: &EndpointName) -> bool {

@@ -126,7 +126,7 @@ impl State {
             reason: "a preview".into(),
             overriding: self.rules_of(service).into_iter().map(|rule| rule.name).collect(),
         };
-        let entry = Entry { command, ..self.preview_log_entry() };
+        let entry = Entry { command, ..self.placeholder_log_entry() };
         // Only the stages that decide answers run, so offline overrides survive a bug in monitoring.
         let mut work = ApplyContext::new(self.data.index + 1, &entry);
         *alone.data.unindexed().index = work.index;
@@ -137,7 +137,7 @@ impl State {
     }
 
     /// Returns an entry for a change that is only tried on a copy.
-    pub(super) fn preview_log_entry(&self) -> Entry {
+    pub(super) fn placeholder_log_entry(&self) -> Entry {
         Entry {
             at: self.data.at,
             request_id: None,
@@ -153,7 +153,7 @@ impl State {
         id: &ServiceId,
         change: impl FnOnce(&mut Self, &mut ApplyContext<'_>) -> Result<(), Rejection>,
     ) -> Result<(), Rejection> {
-        let entry = self.preview_log_entry();
+        let entry = self.placeholder_log_entry();
         let mut work = ApplyContext::new(self.data.index + 1, &entry);
         *self.data.unindexed().index = work.index;
         change(self, &mut work)?;

@@ -234,7 +234,7 @@ impl State {
         for endpoint in gone {
             work.emit(Some(id), Event::EndpointDeregistered { endpoint });
         }
-        self.store_with_leased_endpoints(work, spec, &new, &lease);
+        self.store_service_with_leased_endpoints(work, spec, &new, &lease);
         self.put_lease(lease, request.ttl, services);
         Ok(Reply::Stored { revision: work.index, changed: true })
     }
@@ -267,13 +267,13 @@ impl State {
 
         let reply = self.apply_service(work, manifest, None)?;
         self.record_use(work, binding.as_ref());
-        self.store_with_leased_endpoints(work, spec, &new, &lease);
+        self.store_service_with_leased_endpoints(work, spec, &new, &lease);
         self.put_lease(lease, request.ttl, services);
         Ok(reply)
     }
 
     /// Stores a service whose endpoints `new` belong to a lease.
-    fn store_with_leased_endpoints(
+    fn store_service_with_leased_endpoints(
         &mut self,
         work: &mut ApplyContext<'_>,
         spec: Service,

@@ -96,7 +96,7 @@ struct Renames {
 }
 
 /// Returns the servers that an edit keeps, as they were and as they will be.
-fn retained_servers<'a>(old: &'a Service, new: &'a Service) -> Vec<[PoolMember<'a>; 2]> {
+fn endpoints_kept_by_edit<'a>(old: &'a Service, new: &'a Service) -> Vec<[PoolMember<'a>; 2]> {
     let mut by_address: BTreeMap<_, Vec<PoolMember<'a>>> = BTreeMap::new();
     for (pool, endpoint) in new.endpoints() {
         by_address.entry((&endpoint.address, endpoint.port)).or_default().push((pool, endpoint));
@@ -121,7 +121,7 @@ fn may_contain_renames(old: &Service, new: &Service) -> bool {
 
 impl Renames {
     fn between(old: &Service, new: &Service) -> Self {
-        let kept = retained_servers(old, new);
+        let kept = endpoints_kept_by_edit(old, new);
         let pools = kept.iter().map(|[(from, _), (to, _)]| (&from.name, &to.name));
         let endpoints = kept.iter().map(|[(_, from), (_, to)]| (&from.name, &to.name));
         Self {
@@ -231,7 +231,7 @@ impl Renames {
 }
 
 impl State {
-    fn renamed_service(&self, new: &Service) -> Option<(&ServiceState, Renames)> {
+    fn detect_service_renames(&self, new: &Service) -> Option<(&ServiceState, Renames)> {
         let stored = self.data.services.get(&new.id)?;
         // Registrations, the most frequent edits, only add endpoints.
         let only_grows = |old: &Pool| {
@@ -254,7 +254,8 @@ impl State {
         {
             return;
         }
-        let Some((stored, renames)) = self.renamed_service(new).filter(|(_, it)| !it.is_empty())
+        let Some((stored, renames)) =
+            self.detect_service_renames(new).filter(|(_, it)| !it.is_empty())
         else {
             return;
         };
@@ -278,9 +279,9 @@ impl State {
 
     /// Checks that an edit cancels no override by changing or removing a name.
     pub(super) fn check_edit_preserves_overrides(&self, new: &Service) -> Result<(), Rejection> {
-        let Some((stored, renames)) = self.renamed_service(new) else { return Ok(()) };
+        let Some((stored, renames)) = self.detect_service_renames(new) else { return Ok(()) };
         let id = &new.id;
-        self.check_names_unused(stored, &renames)?;
+        self.check_no_run_uses_old_names(stored, &renames)?;
         let overrides: Vec<Override> = self.orders_of(id).cloned().collect();
         let renamed: Vec<Override> =
             overrides.iter().map(|it| renames.rename_in_override(it)).collect();
@@ -314,7 +315,7 @@ impl State {
         }
         let before = self.name_dependent_intents(&stored.spec, &overrides);
         let after = self.name_dependent_intents(new, &renamed);
-        for [from, to] in retained_servers(&stored.spec, new) {
+        for [from, to] in endpoints_kept_by_edit(&stored.spec, new) {
             let is_renamed = from.0.name != to.0.name || from.1.name != to.1.name;
             let owners_before = override_owners(&before, from);
             let owners_after = override_owners(&after, to);
@@ -334,7 +335,7 @@ impl State {
     }
 
     /// Checks that no running plan or drill refers to what is renamed.
-    fn check_names_unused(
+    fn check_no_run_uses_old_names(
         &self,
         stored: &ServiceState,
         renames: &Renames,
@@ -365,7 +366,7 @@ impl State {
 
     /// Returns the records whose selectors can depend on names.
     fn name_dependent_intents(&self, spec: &Service, overrides: &[Override]) -> Vec<Intent> {
-        let mut records = self.window_intents(spec);
+        let mut records = self.maintenance_window_intents(spec);
         records.extend(overrides.iter().flat_map(|stored| Intent::from_override(stored, spec)));
         records.extend(
             self.data.evacuated_regions().flat_map(|(region, it)| it.intents(region, spec)),

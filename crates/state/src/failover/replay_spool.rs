@@ -134,7 +134,7 @@ impl State {
         work.emit(event.deed.service(), Event::Spooled { agent, event: Box::new(event.clone()) });
         if let Deed::OrderTaken { order, key } = &event.deed {
             self.learn_of(work, order, &event.actor.name, key);
-        } else if event.deed.is_spool_lost() {
+        } else if event.deed.is_offline_data_loss() {
             self.resync_all_secondaries(work.index);
         }
     }

@@ -119,7 +119,7 @@ impl TrafficRequest<'_> {
         Rejection::Unsafe { problem: format!("cannot {action}: {why}"), next_step }
     }
 
-    fn override_rejection(&self, record: &Intent) -> Rejection {
+    fn conflicting_override_error(&self, record: &Intent) -> Rejection {
         self.rejection(record, record.owner.end_command(self.service))
     }
 
@@ -165,7 +165,7 @@ impl State {
         copy.preview_decision_after_change(id, |copy, work| {
             // The copy has no writer, so it shows where a switchover ends.
             if let Some(pool) = edits.target.as_ref().filter(|_| service.spec.is_exclusive()) {
-                copy.change_service(id, |service, _| service.set_home_pool(pool));
+                copy.change_service(id, |service, _| service.force_active_pool(pool));
             }
             copy.apply_traffic_edits(
                 work,
@@ -213,7 +213,7 @@ impl State {
         data.services.insert(id.clone(), Arc::new(self.service(id)?.clone()));
         data.resources = self.data.resources.clone();
         data.runs = self.data.runs.clone();
-        let entry = self.preview_log_entry();
+        let entry = self.placeholder_log_entry();
         let mut work = ApplyContext::new(self.data.index, &entry);
         Self::restore(data).apply_traffic_edits(&mut work, request, edits)
     }
@@ -308,7 +308,7 @@ impl State {
                 .map_or(Ok(()), |it| Err(missing_ipv4_rejection(it, request)));
         }
         if let Some((pin, _)) = pin_in_force(&service.spec, records) {
-            return Err(request.override_rejection(pin));
+            return Err(request.conflicting_override_error(pin));
         }
         let mut drains = answer
             .served
@@ -363,7 +363,7 @@ impl ServiceState {
                 records.iter().filter(|record| record.has_active_effect(IntentEffect::Prefer));
             let preferences = preferences.filter(|record| record.selector.covers_pool(serving));
             return Err(match preferences.max_by_key(|record| record.precedence()) {
-                Some(record) => request.override_rejection(record),
+                Some(record) => request.conflicting_override_error(record),
                 None => request.rejection(
                     format!("pool {serving} would get the traffic"),
                     request.explain_command_hint(),

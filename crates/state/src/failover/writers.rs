@@ -52,7 +52,7 @@ enum Promoter {
 }
 
 /// One pass of the procedure over a service.
-struct Pass<'a, 'b> {
+struct WriterReconciler<'a, 'b> {
     state: &'a mut State,
     work: &'a mut ApplyContext<'b>,
     /// The service as it was when the pass began.
@@ -70,15 +70,16 @@ impl State {
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
-        change: impl FnOnce(&mut Pass<'_, '_>) -> R,
+        change: impl FnOnce(&mut WriterReconciler<'_, '_>) -> R,
     ) -> Option<R> {
         let writer = self.writer_of(id)?.clone();
         let service = self.data.services.get(id)?.clone();
         let (promoter, at) = (self.promoter_of(&service), self.data.at);
-        let mut pass = Pass { state: self, work, service, writer, promoter, at, due: None };
+        let mut pass =
+            WriterReconciler { state: self, work, service, writer, promoter, at, due: None };
         let result = change(&mut pass);
         pass.finish_switchover_command();
-        let Pass { writer, due, service, .. } = pass;
+        let WriterReconciler { writer, due, service, .. } = pass;
         drop(service);
         self.change_service(id, |service, _| {
             service.writer = Some(Arc::new(writer));
@@ -127,7 +128,7 @@ impl ServiceState {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     fn id(&self) -> &ServiceId {
         &self.service.spec.id
     }
@@ -142,7 +143,7 @@ impl Pass<'_, '_> {
 
     /// Compares an endpoint's fresh verdict, as the diagnosis has corrected it.
     fn is(&self, name: &EndpointName, verdict: Verdict) -> bool {
-        self.state.diagnosed_verdict(&self.service, &self.writer, name) == verdict
+        self.state.verdict_adjusted_for_role(&self.service, &self.writer, name) == verdict
     }
 
     fn is_writer_down(&self) -> bool {

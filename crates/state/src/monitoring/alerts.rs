@@ -331,7 +331,7 @@ impl Monitor<'_> {
         new: &Alert,
     ) -> Option<&'a AlertKey> {
         let index = &self.index.alerts;
-        let lightest = index.least_important_in_large_outage()?;
+        let lightest = index.least_important_outage_alert()?;
         let (_, severity, _, lightest_key) = lightest;
         let dropped = self.data.alerts.get(dropped).map_or(new, |stored| &**stored);
         if index.is_in_large_outage(dropped) || dropped.severity < Severity::Error.min(*severity) {

@@ -156,7 +156,7 @@ pub(crate) fn override_ends(order: &Override) -> AlertKey {
 }
 
 /// A service, with the conditions that hold for it so far.
-struct OfService<'a> {
+struct ServiceConditions<'a> {
     data: &'a Snapshot,
     regions: &'a RegionIndex,
     service: &'a ServiceState,
@@ -205,8 +205,14 @@ pub(crate) fn of_service<'a>(
     let orders: Vec<&Override> = orders.collect();
     let is_moved_manually = data.logic_version >= OVERRIDE_RECORDS
         && orders.iter().any(|it| it.is_failover() || matches!(it.order, Order::Pin(_)));
-    let mut about =
-        OfService { data, regions, service, above, is_moved_manually, holding: Conditions::new() };
+    let mut about = ServiceConditions {
+        data,
+        regions,
+        service,
+        above,
+        is_moved_manually,
+        holding: Conditions::new(),
+    };
     let failing = service.failing_family(data);
     let label = failing.map(|family| ("family", family.label()));
     let cause = service.lacks_primary().then_some(("cause", "no_primary")).or(label);
@@ -263,7 +269,7 @@ pub(crate) fn of_service<'a>(
     about.holding
 }
 
-impl OfService<'_> {
+impl ServiceConditions<'_> {
     /// Judges what degrades the service although its endpoints are up.
     fn judge_degradation(&mut self) {
         let (service, family) = (self.service, AlertFamily::ServiceDegraded);
@@ -371,7 +377,7 @@ impl OfService<'_> {
                     .endpoints
                     .iter()
                     .filter_map(|it| service.endpoints.get(&it.name))
-                    .any(|it| it.has_failed());
+                    .any(|it| it.is_down_or_ejected());
             if (failed == 0 && !continues) || living >= usize::from(pool.min_up) {
                 continue;
             }
@@ -449,8 +455,9 @@ impl OfService<'_> {
         let names = pool.endpoints.iter().map(|endpoint| &endpoint.name);
         let states = names.filter_map(|name| Some((name, self.service.endpoints.get(name)?)));
         let up = states.clone().filter(|(_, state)| state.verdict == Verdict::Up && !state.ejected);
-        let down = states
-            .filter(|(name, state)| state.has_failed() && is_news(state) && !is_drained(name));
+        let down = states.filter(|(name, state)| {
+            state.is_down_or_ejected() && is_news(state) && !is_drained(name)
+        });
         (up.count(), down.count())
     }
 

@@ -60,12 +60,12 @@ impl Monitor<'_> {
         let receivers = receivers.filter(|(_, stored)| wants(&stored.spec));
         let receivers: Vec<ResourceName> = receivers.map(|(key, _)| key.name.clone()).collect();
         for receiver in receivers {
-            self.queue_event(work, &Destination::of_follow_up(&receiver, &notice));
+            self.queue_webhook_event(work, &Destination::of_follow_up(&receiver, &notice));
         }
     }
 
     /// Queues an event for a webhook, and records the one that is dropped to make room.
-    pub(super) fn queue_event(&mut self, work: &mut ApplyContext<'_>, to: &Destination) {
+    pub(super) fn queue_webhook_event(&mut self, work: &mut ApplyContext<'_>, to: &Destination) {
         let outbox = Arc::make_mut(self.data_mut().outbox);
         if let Some(Destination { receiver, group }) = outbox.write_news(to, work.index) {
             let dropped = Event::NoticeDropped { receiver, group: group.to_string() };

@@ -137,7 +137,7 @@ impl Monitor<'_> {
             })
             .collect();
         for to in destinations {
-            self.queue_event(work, &to);
+            self.queue_webhook_event(work, &to);
         }
         self.put_incident(id, incident);
     }

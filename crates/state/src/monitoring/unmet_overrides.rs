@@ -41,15 +41,15 @@ fn needs_operator(service: &ServiceState, record: &Intent, reason: &UnmetReason)
         UnmetReason::CoversAll => matches!(record.owner, IntentOwner::Override(_)),
         // Waiting for a preferred pool is harmless, but serving a drained one is not.
         UnmetReason::Blocked => {
-            !is_preference(record) || service.blocked.iter().any(|it| it.until.is_none())
+            !is_pool_preference(record) || service.blocked.iter().any(|it| it.until.is_none())
         }
         UnmetReason::TargetNotUp => failed_preferred_pool(service, record).is_some(),
-        UnmetReason::Obstacle(_) => !is_preference(record),
+        UnmetReason::Obstacle(_) => !is_pool_preference(record),
         UnmetReason::NoAlternative => true,
     }
 }
 
-fn is_preference(record: &Intent) -> bool {
+fn is_pool_preference(record: &Intent) -> bool {
     matches!(record.effect, IntentEffect::Prefer | IntentEffect::Share(_))
 }
 
@@ -61,7 +61,8 @@ pub(super) fn failed_preferred_pool<'a>(
     let mut targets = service.spec.pools.iter().filter(|it| record.selector.covers_pool(&it.name));
     targets.find(|pool| {
         let mut states = pool.endpoints.iter().filter_map(|it| service.endpoints.get(&it.name));
-        is_preference(record) && states.any(|state| state.has_failed() && !state.expected_down)
+        is_pool_preference(record)
+            && states.any(|state| state.is_down_or_ejected() && !state.expected_down)
     })
 }
 

@@ -26,7 +26,7 @@ use holdfast_types::logic_version::{EARLY_WARNINGS, MONITORING_ISOLATION};
 use holdfast_types::stored;
 
 use self::deadlines::Timer;
-pub use self::rehearse::Fork;
+pub use self::rehearse::StateFork;
 use crate::audit::chain::{Content, Hash, Head, Record};
 use crate::log::command::{Actor, ActorKind, Command, Entry, Outcome, Rejection, Reply};
 use crate::log::event::{Event, ServiceEvent};

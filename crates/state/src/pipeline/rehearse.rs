@@ -10,13 +10,13 @@ use crate::store::index::{Index, complete_forked_index};
 
 /// A copy of a state that shares its services, zones and history with the original.
 #[derive(Debug)]
-pub struct Fork {
+pub struct StateFork {
     data: Snapshot,
     index: Index,
 }
 
-impl Fork {
-    /// Indexes resources, overrides and alerts. The result is fit only for [`State::rehearse`].
+impl StateFork {
+    /// Indexes resources, overrides and alerts. The result is fit only for [`State::dry_run_entry`].
     pub fn into_state(self) -> State {
         let empty = State::new(self.data.group);
         let (data, index) = complete_forked_index(self.data, self.index);
@@ -26,21 +26,21 @@ impl Fork {
 
 impl State {
     /// Does the part of copying that needs the replica's lock, and leaves the state as it was.
-    pub fn fork(&mut self) -> Fork {
+    pub fn fork(&mut self) -> StateFork {
         // These queues are long, and only serve to expire replies.
         let reply_order = core::mem::take(self.data.unindexed().reply_order);
         let update_order = core::mem::take(self.data.unindexed().update_order);
         let data = self.snapshot().clone();
         *self.data.unindexed().reply_order = reply_order;
         *self.data.unindexed().update_order = update_order;
-        Fork { data, index: self.index.fork() }
+        StateFork { data, index: self.index.fork() }
     }
 
     /// Executes an entry as if it were approved, and returns whether it changed anything.
     ///
     /// Monitoring and the audit chain are skipped, so never call this on a replica.
-    pub fn rehearse(&mut self, entry: &Entry) -> Result<bool, Rejection> {
-        let mut work = self.begin_rehearsal(entry);
+    pub fn dry_run_entry(&mut self, entry: &Entry) -> Result<bool, Rejection> {
+        let mut work = self.begin_dry_run(entry);
         self.authorize(&mut work)?;
         // A repeated request gets its first result, and is not executed again.
         if let Some(first) = self.replay(entry) {
@@ -59,17 +59,17 @@ impl State {
     }
 
     /// Adds a resource that a region group's copy would inherit, unless it grants permissions.
-    pub fn rehearse_inherited_resource(&mut self, entry: &Entry, resource: &Resource) {
+    pub fn inherit_resource_for_dry_run(&mut self, entry: &Entry, resource: &Resource) {
         let kind = resource.spec.kind();
         let grants = matches!(kind, ResourceKind::Role | ResourceKind::Binding);
         if self.data.inheritance.is_some() && Descent::of(kind) != Descent::Own && !grants {
-            let mut work = self.begin_rehearsal(entry);
+            let mut work = self.begin_dry_run(entry);
             // Only the global group authorizes this, so the caller must not learn the result.
             let _ = self.apply_resource(&mut work, resource, None);
         }
     }
 
-    fn begin_rehearsal<'a>(&mut self, entry: &'a Entry) -> ApplyContext<'a> {
+    fn begin_dry_run<'a>(&mut self, entry: &'a Entry) -> ApplyContext<'a> {
         let index = self.data.index + 1;
         let data = self.data.unindexed();
         *data.index = index;
@@ -127,7 +127,7 @@ mod tests {
             assert_eq!(state.apply(index, &entry).outcome.result.is_ok(), is_accepted, "{index}");
             let hash = state.hash();
             for fork in &mut forks {
-                assert_eq!(fork.rehearse(&entry).is_ok(), is_accepted, "{index}");
+                assert_eq!(fork.dry_run_entry(&entry).is_ok(), is_accepted, "{index}");
                 assert!(fork.unchecked.services.is_empty(), "{index} leaves work for the next");
             }
             let fork = state.fork().into_state();

@@ -36,7 +36,7 @@ impl State {
         id: CallId,
         change: &CallChange,
     ) -> Result<Reply, Rejection> {
-        self.apply_claimant_change(work, CallPhase::Claimed(agent), id, change)
+        self.apply_hook_call_change(work, CallPhase::Claimed(agent), id, change)
     }
 
     /// `ChangeGuardCall`: like `ChangeCall`, for the guard of an endpoint.
@@ -60,11 +60,11 @@ impl State {
         if call.is_none_or(|call| is_deleted(call)) {
             return Err(Rejection::Superseded(format!("{endpoint} has no open call {id}")));
         }
-        self.apply_claimant_change(work, CallPhase::AtGuard, id, change)
+        self.apply_hook_call_change(work, CallPhase::AtGuard, id, change)
     }
 
     /// Applies a change by the sender whose claims have this phase.
-    fn apply_claimant_change(
+    fn apply_hook_call_change(
         &mut self,
         work: &mut ApplyContext<'_>,
         phase: CallPhase,

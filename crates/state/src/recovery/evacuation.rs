@@ -196,7 +196,7 @@ impl State {
             if service.spec.policy != Policy::Failover
                 && let Some(preference) = records.get_mut(1)
             {
-                self.narrow_to_one_pool(service, preference);
+                self.narrow_preference_to_one_pool(service, preference);
             }
             let wanted = &drained | &endpoints_in(&service.spec, region);
             let obstacle = self.evacuation_obstacle(service, region, evacuation, &wanted);
@@ -209,7 +209,7 @@ impl State {
     }
 
     /// Where all pools serve, gives all answers to one pool of the destination, and keeps to it.
-    fn narrow_to_one_pool(&self, service: &ServiceState, preference: &mut Intent) {
+    fn narrow_preference_to_one_pool(&self, service: &ServiceState, preference: &mut Intent) {
         let whole = IntentEffect::Share(PoolLayout::WHOLE);
         let chosen = service
             .guidance
@@ -250,8 +250,8 @@ impl State {
             return Some(IntentObstacle::SafetyRule(refusal.rule));
         }
         let mut needed = spec.context.depends_on.iter().filter(|dependency| !dependency.soft);
-        let stuck =
-            needed.find_map(|dependency| self.stuck_dependency(&dependency.service, region));
+        let stuck = needed
+            .find_map(|dependency| self.service_blocking_evacuation(&dependency.service, region));
         stuck.filter(|_| service.is_served_from(region)).map(IntentObstacle::Dependency)
     }
 
@@ -269,7 +269,11 @@ impl State {
     }
 
     /// Returns this service, or the one that it waits for, if that should have left and has not.
-    fn stuck_dependency(&self, id: &ServiceId, region: &RegionName) -> Option<ServiceId> {
+    fn service_blocking_evacuation(
+        &self,
+        id: &ServiceId,
+        region: &RegionName,
+    ) -> Option<ServiceId> {
         let cause = match &self.data.services.get(id)?.evacuation_drain_intent(region)?.obstacle {
             Some(IntentObstacle::Dependency(cause)) => cause,
             _ => id,
@@ -315,7 +319,7 @@ impl State {
         let back = former_home.clone().filter(has_returned);
         self.change_service(id, |service, _| {
             if let Some(pool) = &back {
-                service.set_home_pool(pool);
+                service.force_active_pool(pool);
             }
             // A new service has no home yet.
             let first = service.spec.pools.iter().min_by_key(|pool| pool.priority);

@@ -227,7 +227,7 @@ impl Call {
     }
 
     /// Returns the endpoint that the action applies to. The parameter `side` can choose it.
-    pub fn subject(&self) -> Option<&EndpointName> {
+    pub fn target_endpoint(&self) -> Option<&EndpointName> {
         let is_from = match self.parameters.get("side").map(String::as_str) {
             Some("from") => true,
             Some("to") => false,

@@ -119,7 +119,7 @@ impl State {
             return;
         };
         if hook == HookType::Guard {
-            call.guard = call.subject().cloned();
+            call.guard = call.target_endpoint().cloned();
         }
         let is_switchover = hook == HookType::Command && matches!(call.owner, CallOwner::Writer(_));
         if is_switchover || call.guard.is_some() {

@@ -386,7 +386,7 @@ impl ServiceState {
             }
             GuidanceChange::FailedBack { pool, .. } => {
                 guidance.evacuated_home = None;
-                self.set_home_pool(pool);
+                self.force_active_pool(pool);
             }
             GuidanceChange::FaultInjected(fault) => guidance.fault = Some(Box::new(fault.clone())),
             GuidanceChange::FaultWithdrawn { .. } => guidance.fault = None,
@@ -420,7 +420,7 @@ impl ServiceState {
     /// Puts the pool of a new placement in charge, as soon as it is up.
     ///
     /// The move is the plan's, so no hold-down, budget or mode holds it.
-    pub(crate) fn activate_placed_pool(
+    pub(crate) fn activate_pool_chosen_by_plan(
         &mut self,
         footings: &BTreeMap<EndpointName, EndpointHealth>,
     ) {

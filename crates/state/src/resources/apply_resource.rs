@@ -267,9 +267,9 @@ impl State {
         let event = Event::ResourceApplied { resource: resource.clone() };
         let state = ResourceState { spec: resource.spec, revision: work.index };
         self.touch_triggered(work, &key);
-        self.mark_services_using_guard_hook(work, &key);
+        self.mark_hook_services_for_evaluation(work, &key);
         self.put_resource(&key, state);
-        self.mark_services_using_guard_hook(work, &key);
+        self.mark_hook_services_for_evaluation(work, &key);
         self.touch_triggered(work, &key);
         self.begin_window(work, &key);
         self.touch_ruled(work, &key);

@@ -70,7 +70,7 @@ impl State {
     }
 
     /// Returns the time until which the present windows pause a service.
-    pub(crate) fn window_pause_end(&self, service: &Service) -> Option<Timestamp> {
+    pub(crate) fn maintenance_pause_end(&self, service: &Service) -> Option<Timestamp> {
         let pausing = self.index.windows.steering_at(self.data.at).filter(|(_, window, _)| {
             window.pauses
                 && self.endpoints_of(service).any(|(.., labels)| window.covers.matches(&labels))
@@ -153,7 +153,7 @@ impl State {
 
     /// Marks the services with endpoints that these windows cover, so that they are decided again.
     fn touch_covered(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
-        self.mark_failing_services(work, names);
+        self.mark_failing_services_for_evaluation(work, names);
         let windows = names.iter().filter_map(|name| self.index.windows.steering(name));
         let windows: Vec<_> = windows.collect();
         if windows.is_empty() {
@@ -168,13 +168,17 @@ impl State {
     }
 
     /// Marks the services whose failures these windows begin or cease to explain.
-    fn mark_failing_services(&self, work: &mut ApplyContext<'_>, names: &[ResourceName]) {
+    fn mark_failing_services_for_evaluation(
+        &self,
+        work: &mut ApplyContext<'_>,
+        names: &[ResourceName],
+    ) {
         if self.data.logic_version < EXPECTED_DOWNTIME {
             return;
         }
         for covers in names.iter().filter_map(|name| self.index.windows.downtimes.get(name)) {
             for (id, service) in &self.data.services {
-                if service.endpoints.values().any(EndpointState::is_failing)
+                if service.endpoints.values().any(EndpointState::is_down_or_failing_probes)
                     && self.endpoints_of(&service.spec).any(|(.., labels)| covers.matches(&labels))
                 {
                     work.touch(id, Touch::Observed);

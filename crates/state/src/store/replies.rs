@@ -53,11 +53,11 @@ const CONTENT: u64 = u32::MAX as u64;
 /// raised the cluster version sends no digest.
 fn identity(entry: &Entry) -> u64 {
     let content = entry.digest.map_or(0, |digest| digest & CONTENT | 1);
-    sender_identity(&entry.actor, &entry.command) | content
+    hash_actor_and_command_kind(&entry.actor, &entry.command) | content
 }
 
 /// Returns the upper half of an [`identity`].
-fn sender_identity(actor: &Actor, command: &Command) -> u64 {
+fn hash_actor_and_command_kind(actor: &Actor, command: &Command) -> u64 {
     let sender = (actor.kind, &actor.name, command.label());
     stored::hash(&sender, BOUND_REQUEST_IDS).prefix() & !CONTENT
 }
@@ -69,9 +69,9 @@ fn is_same_request(first: u64, second: u64) -> bool {
 
 impl State {
     /// Returns `true` if the group remembers an actor's `RecordAcceptance` with this request id.
-    pub fn has_acceptance(&self, actor: &Actor, id: RequestId) -> bool {
+    pub fn is_request_acceptance_recorded(&self, actor: &Actor, id: RequestId) -> bool {
         // Clients choose the ids of other commands, so the id alone proves nothing.
-        let expected = Some(sender_identity(actor, &Command::RecordAcceptance));
+        let expected = Some(hash_actor_and_command_kind(actor, &Command::RecordAcceptance));
         self.data
             .replies
             .get(&id)
@@ -176,14 +176,19 @@ mod tests {
         state.apply(1, &entry(1, Timestamp(1), raise));
         state.apply(2, &entry(2, Timestamp(2), Command::RecordAcceptance));
         state.apply(3, &entry(3, Timestamp(3), Command::AdvanceTime));
-        assert!(state.has_acceptance(&actor, RequestId(2)));
-        assert!(!state.has_acceptance(&actor, RequestId(3)));
-        assert!(!state.has_acceptance(&Actor::new(ActorKind::Person, "ann"), RequestId(2)));
+        assert!(state.is_request_acceptance_recorded(&actor, RequestId(2)));
+        assert!(!state.is_request_acceptance_recorded(&actor, RequestId(3)));
+        assert!(
+            !state.is_request_acceptance_recorded(
+                &Actor::new(ActorKind::Person, "ann"),
+                RequestId(2)
+            )
+        );
 
         let mut state = State::restore(state.snapshot().clone());
-        assert!(state.has_acceptance(&actor, RequestId(2)));
+        assert!(state.is_request_acceptance_recorded(&actor, RequestId(2)));
         let later = Timestamp(3) + Entry::UPDATE_REPLAY_WINDOW;
         state.apply(4, &entry(4, later, Command::AdvanceTime));
-        assert!(!state.has_acceptance(&actor, RequestId(2)));
+        assert!(!state.is_request_acceptance_recorded(&actor, RequestId(2)));
     }
 }

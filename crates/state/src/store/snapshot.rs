@@ -295,7 +295,7 @@ impl ZoneState {
     }
 
     /// Returns the records below the apex that follow from the members.
-    pub(crate) fn derived_records(&self) -> impl Iterator<Item = Record> {
+    pub(crate) fn glue_and_delegation_records(&self) -> impl Iterator<Item = Record> {
         let glue = self.member_servers.iter().flat_map(|server| server.glue(self.zone.ttl));
         glue.chain(self.delegations.iter().cloned())
     }

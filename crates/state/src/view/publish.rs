@@ -405,7 +405,12 @@ impl Published {
                 let old = names_of_zone(&self.view.answers, &apex);
                 let of_service = |name: &DnsName| owners.contains_key(name);
                 let names = served.map(|(state, zone)| {
-                    static_names(zone, &state.dynamic, state.derived_records(), of_service)
+                    static_names(
+                        zone,
+                        &state.dynamic,
+                        state.glue_and_delegation_records(),
+                        of_service,
+                    )
                 });
                 let mut names = names.unwrap_or_default();
                 let is_own = |lost: &&DnsName| {

@@ -75,13 +75,14 @@ impl State {
             let reason = format!("the name servers of zone {apex} are now {shown}");
             work.emit_as_group(None, Event::ChangeExplained { reason, ticket: "".into() });
         }
-        let mut names: BTreeSet<DnsName> = state.derived_records().map(|one| one.name).collect();
+        let mut names: BTreeSet<DnsName> =
+            state.glue_and_delegation_records().map(|one| one.name).collect();
         let is_secondary = state.zone.primaries.is_some();
         self.change_zone(apex, |state| {
             state.member_servers = servers;
             state.delegations = delegations;
             state.touched = work.index;
-            names.extend(state.derived_records().map(|one| one.name));
+            names.extend(state.glue_and_delegation_records().map(|one| one.name));
         });
         match is_secondary {
             true => self.published.mark_records(apex),
@@ -153,7 +154,7 @@ impl View {
     }
 
     /// Returns a zone with the declared or derived name servers that its parent should list.
-    pub fn zone_for_delegation(&self, apex: &DnsName) -> Option<Arc<Zone>> {
+    pub fn zone_with_effective_name_servers(&self, apex: &DnsName) -> Option<Arc<Zone>> {
         let (declared, _) = self.zones.get(apex)?;
         match declared.uses_members_as_name_servers() {
             true => self.served_zone(apex).cloned().map(Arc::new),

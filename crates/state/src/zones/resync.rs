@@ -16,13 +16,13 @@ const UNREPORTED_SERIALS: u32 = 8192;
 
 impl ZoneState {
     /// Rounds a new serial up to an even one, if agents may use the odd ones.
-    pub(crate) fn skip_offline_serial(&mut self, logic_version: u32) {
-        if self.allows_offline_serials(logic_version) {
+    pub(crate) fn round_serial_up_to_even(&mut self, logic_version: u32) {
+        if self.allows_agent_assigned_serials(logic_version) {
             self.serial_lead = self.serial_lead.wrapping_add(self.serial() % 2);
         }
     }
 
-    fn allows_offline_serials(&self, logic_version: u32) -> bool {
+    fn allows_agent_assigned_serials(&self, logic_version: u32) -> bool {
         logic_version >= OFFLINE_SERIALS && self.zone.transfer.has_secondaries()
     }
 }
@@ -48,7 +48,7 @@ impl State {
     ///
     /// Transfers stay incremental, because a failover may be about to need one.
     pub(crate) fn skip_unreported_serials(&mut self, index: u64) {
-        for apex in self.zones_with_offline_serials() {
+        for apex in self.zones_allowing_agent_assigned_serials() {
             self.touch_zone(&apex, index);
             self.change_zone(&apex, |zone| {
                 zone.serial_lead = zone.serial_lead.wrapping_add(UNREPORTED_SERIALS);
@@ -58,7 +58,7 @@ impl State {
 
     /// Resynchronizes the secondaries of all zones, because an agent's serials are lost.
     pub(crate) fn resync_all_secondaries(&mut self, index: u64) {
-        for apex in self.zones_with_offline_serials() {
+        for apex in self.zones_allowing_agent_assigned_serials() {
             self.touch_zone(&apex, index);
             self.resync_after_unreported_serials(&apex);
         }
@@ -70,7 +70,7 @@ impl State {
             .data
             .zones
             .get(apex)
-            .is_some_and(|zone| zone.allows_offline_serials(self.data.logic_version))
+            .is_some_and(|zone| zone.allows_agent_assigned_serials(self.data.logic_version))
         {
             self.change_zone(apex, |zone| {
                 zone.resyncs = zone.resyncs.wrapping_add(1);
@@ -79,12 +79,13 @@ impl State {
         }
     }
 
-    fn zones_with_offline_serials(&self) -> Vec<DnsName> {
+    fn zones_allowing_agent_assigned_serials(&self) -> Vec<DnsName> {
         self.data
             .zones
             .iter()
             .filter(|(apex, zone)| {
-                zone.allows_offline_serials(self.data.logic_version) && !self.is_frozen_name(apex)
+                zone.allows_agent_assigned_serials(self.data.logic_version)
+                    && !self.is_frozen_name(apex)
             })
             .map(|(apex, _)| apex.clone())
             .collect()

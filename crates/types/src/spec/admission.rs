@@ -31,7 +31,7 @@ impl PoolAdmission {
     /// Returns `true` if this admits no workload and no address that `other` refuses.
     ///
     /// Listing a workload admits it, and emptying the list admits all that have a binding.
-    pub fn is_within(&self, other: &Self) -> bool {
+    pub fn is_at_least_as_strict_as(&self, other: &Self) -> bool {
         let keeps_workloads = self.workloads.is_empty() == other.workloads.is_empty()
             && self.workloads.iter().all(|name| other.workloads.contains(name));
         let keeps_networks = self.networks.iter().all(|inner| {
@@ -72,7 +72,7 @@ impl PoolAdmission {
                 return invalid(key, &format!("at most {}", Self::MAX_ENTRIES));
             }
         }
-        if !self.workloads.iter().all(|pattern| is_pattern(pattern)) {
+        if !self.workloads.iter().all(|pattern| is_valid_workload_pattern(pattern)) {
             return invalid("workloads", "write names such as web or web-*, without `workload:`");
         }
         if !self.networks.iter().all(Prefix::is_possible) {
@@ -85,7 +85,7 @@ impl PoolAdmission {
     }
 }
 
-fn is_pattern(pattern: &str) -> bool {
+fn is_valid_workload_pattern(pattern: &str) -> bool {
     let stem = pattern.strip_suffix('*').unwrap_or(pattern);
     (1..=MAX_PATTERN_BYTES).contains(&pattern.len())
         && !stem.starts_with("workload:")

@@ -24,7 +24,7 @@ pub enum WithoutHeadroom {
 
 impl WithoutHeadroom {
     /// Returns `true` if later pools get what a pool cannot carry.
-    pub fn spills(self) -> bool {
+    pub fn spills_to_later_pools(self) -> bool {
         matches!(self, Self::Spill | Self::SpillReported)
     }
 
@@ -64,10 +64,12 @@ impl Service {
             {
                 "no pool has a capacity, so none can lack headroom; set pools[].capacity"
             }
-            rule if rule.spills() && (self.is_exclusive() || self.has_roles()) => {
+            rule if rule.spills_to_later_pools() && (self.is_exclusive() || self.has_roles()) => {
                 "a service with one writer cannot serve from two pools; use `proceed` or `approve`"
             }
-            rule if rule.spills() && matches!(self.failover.mode, Mode::Approve | Mode::Manual) => {
+            rule if rule.spills_to_later_pools()
+                && matches!(self.failover.mode, Mode::Approve | Mode::Manual) =>
+            {
                 "spill sends traffic to other pools automatically, which this failover.mode \
                  forbids; use `proceed` or `approve`"
             }

@@ -27,16 +27,16 @@ pub fn host_operator_name(host: &str) -> String {
 
 /// The terms on which a certificate is issued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Terms {
+pub struct CertificateTerms {
     /// Time from issue to expiry.
     pub lifetime: Duration,
     /// Whether the issuer has forbidden the holder to renew it.
     pub temporary: bool,
 }
 
-impl Terms {
+impl CertificateTerms {
     /// The usual terms. Errors: the validity is not possible.
-    pub fn days(days: u32) -> Result<Self, CaError> {
+    pub fn valid_for_days(days: u32) -> Result<Self, CaError> {
         if days == 0 || days > MAX_VALIDITY_DAYS {
             return Err(CaError::Validity(days));
         }
@@ -70,12 +70,12 @@ impl CertificateFacts {
             ActorKind::Person => identity.name.starts_with(OPERATOR_PREFIX),
             ActorKind::Agent | ActorKind::System => false,
         });
-        qualifies && !Terms::of(self).temporary
+        qualifies && !CertificateTerms::of(self).temporary
     }
 
     /// When a client starts to renew it: with a third of its lifetime left.
     pub fn renewal_start_time(&self) -> Timestamp {
-        self.ends.before(Terms::of(self).lifetime / 3)
+        self.ends.before(CertificateTerms::of(self).lifetime / 3)
     }
 
     /// Whether this is a CA that Holdfast created for this cluster.
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_certificate_of_an_earlier_release_renews_only_with_the_default_lifetime() {
         for (days, is_renewable) in [(7, false), (365, true), (400, false)] {
-            let terms = Terms::days(days).unwrap();
+            let terms = CertificateTerms::valid_for_days(days).unwrap();
             let (mut unmarked, _) = parameters("db", Timestamp(1_795_000_000_000), terms).unwrap();
             unmarked.subject_alt_names.push(uri("spiffe://c/workload/db".to_owned()).unwrap());
             let signed = unmarked.self_signed(&rcgen::KeyPair::generate().unwrap()).unwrap();

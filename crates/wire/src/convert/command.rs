@@ -8,7 +8,7 @@ use holdfast_types::zone::patch::{Splice, ZonePatch};
 
 use super::Convert;
 use super::mapping::{
-    Inline, List, Millis, Narrow, Nested, Raw, Required, Text, Variants, message, oneof,
+    Inline, List, Millis, Narrow, Nested, OneofConversion, Raw, Required, Text, message, oneof,
 };
 use super::monitoring::outbox;
 use super::primitive::{from_list, from_request_id_bytes, list, parse, request_id_bytes, required};

@@ -38,9 +38,9 @@ use super::primitive::{
 use crate::error::DecodeError;
 
 pub(crate) use collections::{
-    Entries, HasMapKey, IndexedEntries, List, MapEntry, Values, entry, keyed,
+    HasMapKey, IndexedMapEntries, List, MapEntries, MapEntry, MapValues, entry, keyed,
 };
-pub(crate) use variants::{Oneof, Variants, oneof, oneof_message, variant, within};
+pub(crate) use variants::{Oneof, OneofConversion, oneof, oneof_message, variant, within};
 
 /// Converts between a field of type `T` and a protobuf field of type `P`.
 pub(crate) trait Codec<T, P> {
@@ -122,9 +122,9 @@ impl<T: Convert<Proto = P>, P> Codec<T, Option<P>> for Required {
 }
 
 /// A message that is omitted if it has the default value.
-pub(crate) enum OrDefault {}
+pub(crate) enum OmitIfDefault {}
 
-impl<T: Convert<Proto = P> + Default + PartialEq, P> Codec<T, Option<P>> for OrDefault {
+impl<T: Convert<Proto = P> + Default + PartialEq, P> Codec<T, Option<P>> for OmitIfDefault {
     fn encode(value: &T) -> Option<P> {
         (*value != T::default()).then(|| value.to_proto())
     }
@@ -134,9 +134,9 @@ impl<T: Convert<Proto = P> + Default + PartialEq, P> Codec<T, Option<P>> for OrD
 }
 
 /// An optional value whose absence is sent as zero or an empty string.
-pub(crate) struct OrEmpty<C>(PhantomData<C>);
+pub(crate) struct EmptyIfNone<C>(PhantomData<C>);
 
-impl<C: Codec<T, P>, T, P: Default + PartialEq> Codec<Option<T>, P> for OrEmpty<C> {
+impl<C: Codec<T, P>, T, P: Default + PartialEq> Codec<Option<T>, P> for EmptyIfNone<C> {
     fn encode(value: &Option<T>) -> P {
         value.as_ref().map(C::encode).unwrap_or_default()
     }

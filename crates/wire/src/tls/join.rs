@@ -164,7 +164,10 @@ async fn exchange(
 /// Returns the certificates that a server presents, its own first, or none if it is unreachable.
 ///
 /// They are unverified, and only for diagnosis: the handshake is aborted, and no data is sent.
-pub async fn presented_chain(address: SocketAddr, within: Duration) -> Vec<CertificateFacts> {
+pub async fn fetch_unverified_certificate_chain(
+    address: SocketAddr,
+    within: Duration,
+) -> Vec<CertificateFacts> {
     let verifier = Arc::new(Pinned::default());
     drop(timeout(within, connect(address, verifier.clone(), b"h2")).await);
     verifier.presented.get().cloned().unwrap_or_default()

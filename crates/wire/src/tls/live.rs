@@ -25,7 +25,7 @@ use tokio_rustls::LazyConfigAcceptor;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::material::HANDSHAKE_TIMEOUT;
-use super::seen::{Seen, Sighting};
+use super::seen::{Seen, SeenCertificate};
 use super::trust::{Secured, Trust, Unrevoked};
 use super::{CertificateFacts, JoinDesk, TlsMaterial, join};
 use crate::pb::v1::SeenClient;
@@ -225,10 +225,10 @@ impl ServerTls {
     }
 
     /// This server's certificate, and those that users and workloads have presented to it.
-    pub fn seen_certificates(&self) -> Vec<Sighting> {
+    pub fn seen_certificates(&self) -> Vec<SeenCertificate> {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };
         let own = CertificateFacts::all_in(&trust.borrow().material.cert_pem, "the certificate");
-        let own = own.map(|chain| Sighting { chain: chain.into(), used: Instant::now() });
+        let own = own.map(|chain| SeenCertificate { chain: chain.into(), used: Instant::now() });
         own.into_iter().chain(seen.seen_certificates()).collect()
     }
 

@@ -20,11 +20,11 @@ use std::path::PathBuf;
 
 pub use certificate_info::CertificateFacts;
 pub use identity::{Identity, IdentityError};
-pub use join::{JoinDesk, enroll, presented_chain, redeem_token};
+pub use join::{JoinDesk, enroll, fetch_unverified_certificate_chain, redeem_token};
 pub(crate) use live::Dialler;
 pub use live::{ClientTls, LiveTls, ServerTls};
 pub use material::{TlsFiles, TlsMaterial};
-pub use seen::Sighting;
+pub use seen::SeenCertificate;
 pub use server_only::OpenTls;
 pub use signature::DocumentSignature;
 pub use trust::Secured;

@@ -17,14 +17,14 @@ pub(super) const MAX_CHAIN_LENGTH: usize = 8;
 
 /// A certificate that was presented.
 #[derive(Debug, Clone)]
-pub struct Sighting {
+pub struct SeenCertificate {
     /// The certificate, followed by its intermediates. Never empty.
     pub(super) chain: Arc<[CertificateFacts]>,
     /// The last time at which it had a connection.
     pub used: Instant,
 }
 
-impl Sighting {
+impl SeenCertificate {
     /// The certificate.
     pub fn certificate(&self) -> &CertificateFacts {
         &self.chain[0]
@@ -77,7 +77,7 @@ pub(super) type OpenConnectionGuard = Arc<()>;
 
 #[derive(Debug)]
 struct Entry {
-    sighting: Sighting,
+    sighting: SeenCertificate,
     connected_at: Timestamp,
     connections: OpenConnectionGuard,
     /// Fingerprints of the CAs that the client says it trusts.
@@ -118,7 +118,7 @@ impl Seen {
             let oldest = oldest.map(|(serial, _)| serial.clone()).unwrap_or_default();
             seen.remove(&oldest);
         }
-        let sighting = Sighting { chain, used: Instant::now() };
+        let sighting = SeenCertificate { chain, used: Instant::now() };
         seen.insert(
             serial,
             Entry { sighting, connected_at: at, connections: connections.clone(), trusts },
@@ -132,7 +132,7 @@ impl Seen {
         }
     }
 
-    pub(super) fn seen_certificates(&self) -> Vec<Sighting> {
+    pub(super) fn seen_certificates(&self) -> Vec<SeenCertificate> {
         let now = Instant::now();
         let mut seen = self.lock();
         for entry in seen.values_mut().filter(|entry| entry.is_connected()) {
@@ -200,7 +200,7 @@ mod tests {
     #[test]
     fn an_entry_names_the_ca_that_expires_first() {
         let chain = chain();
-        let sighting = Sighting { chain: chain[..2].into(), used: Instant::now() };
+        let sighting = SeenCertificate { chain: chain[..2].into(), used: Instant::now() };
         let entry = sighting.describe(&chain[2..], Timestamp(0)).expect("trusted");
         assert_eq!((entry.ca.as_str(), entry.ca_expires_at), ("issuing", chain[1].ends));
         assert_eq!(entry.root, chain[2].fingerprint.to_string());

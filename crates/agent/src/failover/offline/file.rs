@@ -79,7 +79,7 @@ pub(super) fn read_or_set_aside(
     );
     tracing::error!("{message}");
     let mut book = OfflineBook::new(cluster, SystemEntropy.next_u64());
-    let deed = Deed::spool_lost(message);
+    let deed = Deed::offline_data_loss(message);
     book.record(now, Actor::system(), deed).expect("a new book has room");
     write(data_dir, &book)?;
     Ok(Some(book))

@@ -101,7 +101,7 @@ impl HookRunner {
         service
             .into_iter()
             .flat_map(|service| service.endpoints.iter())
-            .filter(|status| Some(&status.endpoint) == call.subject())
+            .filter(|status| Some(&status.endpoint) == call.target_endpoint())
             .flat_map(|status| &status.checks)
             .flat_map(|check| check.opinions.iter())
             .any(|one| one.agent == self.id && one.state == ObserverState::Down)

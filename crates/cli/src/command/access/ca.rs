@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 
 use futures_util::FutureExt as _;
 use holdfast_types::pem;
-use holdfast_wire::ca::{Authority, CertificateRole, Subject, Terms};
+use holdfast_wire::ca::{Authority, CertificateRole, CertificateTerms, Subject};
 use serde_json::json;
 
 use crate::failure::Failure;
@@ -186,8 +186,8 @@ fn issue(args: IssueArgs, endpoints: &[String]) -> Result<Page, Failure> {
         addresses: args.address,
     };
     let temporary = !is_agent && args.days.is_some() && !args.auto_renew;
-    let issued = Terms::days(args.days.unwrap_or(DAYS))
-        .map(|terms| Terms { temporary, ..terms })
+    let issued = CertificateTerms::valid_for_days(args.days.unwrap_or(DAYS))
+        .map(|terms| CertificateTerms { temporary, ..terms })
         .and_then(|terms| authority.issue_with_terms(&subject, clock::now(), terms))
         .map_err(|error| Failure::error(error.to_string()))?;
     let out = args.out.unwrap_or_else(|| args.dir.clone());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use holdfast_ops::resource::Verb;
-use holdfast_state::access::sign_ins::{is_federated, revocation_key};
+use holdfast_state::access::sign_ins::{is_federated, normalize_subject};
 use holdfast_types::time::millis;
 use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
@@ -142,7 +142,8 @@ async fn revoke_subject(
     args: &RevokeArgs,
     client: &Client,
 ) -> Result<Page, Failure> {
-    let is_held = |token: &&pb::ApiToken| revocation_key(&holder(token)) == revocation_key(subject);
+    let is_held =
+        |token: &&pb::ApiToken| normalize_subject(&holder(token)) == normalize_subject(subject);
     let ids: Vec<u64> = tokens.iter().rev().filter(is_held).map(|token| token.id).collect();
     let message = pb::RevokeApiTokenRequest {
         // The earlier parts are those of `revoke_tokens`.
@@ -180,7 +181,7 @@ async fn revoke_subject(
 
 /// Warns of the workload tokens that a subject created. Revoking them could stop those workloads.
 fn issued_token_warnings(subject: &str, tokens: &[pb::ApiToken]) -> Vec<String> {
-    let is_subject = |other: &str| revocation_key(other) == revocation_key(subject);
+    let is_subject = |other: &str| normalize_subject(other) == normalize_subject(subject);
     let issued =
         tokens.iter().filter(|token| is_subject(&token.issuer) && !is_subject(&holder(token)));
     let warning = |token: &pb::ApiToken| {

@@ -221,7 +221,10 @@ fn candidates(
         let opinions = stored.and_then(|(_, opinions)| opinions.as_ref());
         let begin =
             |service: Service| match PolicyReplay::new(&service, args.since.unwrap_or_default()) {
-                Ok(replay) => Ok((service, replay.with_opinions(opinions).with_calendar(schedule))),
+                Ok(replay) => Ok((
+                    service,
+                    replay.with_opinions(opinions).with_maintenance_scheduler(schedule),
+                )),
                 Err(problem) => Err(Failure::error(format!("service {}: {problem}", service.id))),
             };
         let stored = stored.map(|(stored, _)| begin(stored.clone())).transpose()?;

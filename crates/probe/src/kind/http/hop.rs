@@ -61,7 +61,7 @@ impl Hop {
         let mut tls = check.tls.clone();
         // A handshake cannot know whether its server will redirect, so the session applies the limit.
         if let Some(tls) = &mut tls
-            && check.min_days_after_redirects().is_some()
+            && check.final_certificate_min_days_left().is_some()
         {
             tls.min_days_left = None;
         }

@@ -243,7 +243,7 @@ fn check_tls_after_redirects(
         let detail = "the final response came over TLS, which reject_tls forbids";
         return Err(failed(Phase::Assert, FailureKind::Protocol, detail));
     }
-    let Some(min_days) = check.min_days_after_redirects() else { return Ok(()) };
+    let Some(min_days) = check.final_certificate_min_days_left() else { return Ok(()) };
     let Some(leaf) = course.trace.take_certificate().filter(|_| is_tls) else {
         let detail = "the final response came without TLS, but min_days_left needs a certificate";
         return Err(failed(Phase::Tls, FailureKind::Certificate, detail));

@@ -10,7 +10,7 @@ use super::invalid;
 use crate::State;
 use crate::access::api_tokens::ApiToken;
 use crate::access::sign_ins::{
-    ConsoleSession, MAX_SUBJECTS, RETENTION, is_federated, revocation_key,
+    ConsoleSession, MAX_SUBJECTS, RETENTION, is_federated, normalize_subject,
 };
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
@@ -36,14 +36,14 @@ impl State {
         if actor.token.is_some() || actor.subject() != subject {
             self.check_right(actor, &ApiToken::to_manage())?;
         }
-        let key = revocation_key(subject);
+        let key = normalize_subject(subject);
         if is_federated(subject) {
             check_entry_limit(&self.data.credentials.revoked_subjects, &key, "revoked subjects")?;
             let now = self.data.at;
             self.credentials().revoked_subjects.insert(key.clone(), now);
         }
         work.emit(None, Event::SubjectRevoked { subject: subject.into(), reason: reason.into() });
-        let is_held = |token: &ApiToken| revocation_key(&token.holder.subject()) == key;
+        let is_held = |token: &ApiToken| normalize_subject(&token.holder.subject()) == key;
         self.revoke_api_tokens(work, is_held, reason);
         Ok(Reply::Done)
     }

@@ -59,7 +59,7 @@ fn reason(
     if let Some(expiry) = summary.record.expiry {
         node = node.fact("expires_at", expiry);
     }
-    let end_command = summary.end_command(view, &status.spec.id);
+    let end_command = summary.command_to_end_override(view, &status.spec.id);
     Some(node.fact("state", summary.state.label()).fact("ends_by", end_command))
 }
 

@@ -20,7 +20,7 @@ use holdfast_types::spec::{Check, CheckKind, NameServer, Quorum, Service, Soa, T
 use holdfast_types::time::Timestamp;
 
 use super::moves::AnswerMoves;
-use super::{WindowCalendar, recount};
+use super::{MaintenanceScheduler, recount};
 use crate::log::command::{Actor, Command, Entry, Reply};
 use crate::recovery::evacuation::{Evacuation, Evacuations};
 use crate::{OpinionStep, ServiceState, Snapshot, State};
@@ -34,14 +34,14 @@ const OBSERVER: AgentId = AgentId(1);
 pub(super) const LABEL: &str = "replay";
 
 #[derive(Debug)]
-pub(super) struct Group {
+pub(super) struct SimulatedCluster {
     state: State,
     service: Service,
     now: Timestamp,
     moves: AnswerMoves,
     /// `true` from the first recorded opinions on.
     is_recounting: bool,
-    pub(super) calendar: Option<WindowCalendar>,
+    pub(super) calendar: Option<MaintenanceScheduler>,
     reschedule_at: Option<Timestamp>,
 }
 
@@ -66,7 +66,7 @@ fn judged_by_one(service: &Service) -> Service {
     service
 }
 
-impl Group {
+impl SimulatedCluster {
     pub(super) fn new(service: &Service, since: Timestamp) -> Self {
         let empty = Snapshot { logic_version: State::LOGIC_VERSION, ..Snapshot::empty(GroupId(1)) };
         let mut group = Self {
@@ -112,15 +112,15 @@ impl Group {
     }
 
     /// Declares and schedules a maintenance window. Returns `false` if that is not possible.
-    pub(super) fn declare_window(&mut self, resource: &Resource) -> bool {
+    pub(super) fn declare_maintenance_window(&mut self, resource: &Resource) -> bool {
         let command = Command::ApplyResource { resource: resource.clone(), if_revision: None };
         let is_declared = self.calendar.is_some() && self.apply(command).is_some();
-        self.schedule_windows();
+        self.schedule_maintenance_windows();
         is_declared
     }
 
     /// Records the times of the windows, as the leader does.
-    fn schedule_windows(&mut self) {
+    fn schedule_maintenance_windows(&mut self) {
         let Some(calendar) = self.calendar else { return };
         let data = self.state.snapshot().clone();
         for (key, window) in &data.resources {
@@ -232,7 +232,7 @@ impl Group {
     pub(super) fn pass_through(&mut self, at: Timestamp) {
         while let Some(due) = self.reschedule_at.filter(|due| *due < at) {
             self.process_due_deadlines(due);
-            self.schedule_windows();
+            self.schedule_maintenance_windows();
         }
         self.process_due_deadlines(at);
     }

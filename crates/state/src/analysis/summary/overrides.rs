@@ -222,11 +222,11 @@ impl OverrideSummary {
             OverrideState::Outranked(winner) => format!("outranked, because {winner}"),
             OverrideState::Unmet(why) => format!("unmet, because {}", why.describe(view, spec)),
         };
-        format!("{record}{}{}: {state}", left.unwrap_or_default(), attribution(record))
+        format!("{record}{}{}: {state}", left.unwrap_or_default(), format_actor_and_reason(record))
     }
 
     /// Returns the command that ends the override.
-    pub fn end_command(&self, view: &View, service: &ServiceId) -> String {
+    pub fn command_to_end_override(&self, view: &View, service: &ServiceId) -> String {
         let order = match &self.record.owner {
             IntentOwner::Plan(_) => {
                 return format!("holdfast service unplace {service} --reason …");
@@ -264,7 +264,7 @@ pub(super) fn endpoint_status<'a>(
 }
 
 /// Returns the actor and reason of a record in parentheses, as far as they are known.
-pub(super) fn attribution(record: &Intent) -> String {
+pub(super) fn format_actor_and_reason(record: &Intent) -> String {
     match (record.actor.as_str(), record.reason.as_str()) {
         ("", "") => String::new(),
         (known, "") | ("", known) => format!(" ({known})"),

@@ -114,7 +114,7 @@ impl<'a> ClusterFacts<'a> {
     ) -> FailoverReadiness<'s> {
         let service = ServiceWithOverrides { status, records };
         let mut readiness = FailoverReadiness {
-            obstacles: self.obstacles_to_any_change(&service),
+            obstacles: self.obstacles_to_answer_change(&service),
             awaits_promotion: status.spec.follows_primary(),
             ..FailoverReadiness::default()
         };
@@ -133,7 +133,7 @@ impl<'a> ClusterFacts<'a> {
         readiness
     }
 
-    fn obstacles_to_any_change(
+    fn obstacles_to_answer_change(
         &self,
         service: &ServiceWithOverrides<'_, '_>,
     ) -> Vec<FailoverObstacle> {

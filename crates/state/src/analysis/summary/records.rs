@@ -85,7 +85,7 @@ impl IntentSources<'_> {
     fn maintenance_intents(&self, status: &ServiceStatus) -> Vec<Intent> {
         let guidance = &status.guidance;
         let mut records = Vec::new();
-        for (window, covered) in self.windows.coverage(&status.spec) {
+        for (window, covered) in self.windows.endpoints_by_window(&status.spec) {
             let pools = covered.iter().map(|(pool, _)| pool.name.clone()).collect();
             let endpoints: BTreeSet<_> = covered.iter().map(|(_, it)| it.name.clone()).collect();
             let is_withheld = !endpoints.is_subset(&guidance.window_drains);

@@ -133,7 +133,8 @@ impl State {
         let id = service.id.clone();
         // A reference to the former state that outlived these lines would make the change copy it.
         let former = self.data.services.get(&id);
-        let known = former.map(|state| discardable_opinions(state, &service)).unwrap_or_default();
+        let known =
+            former.map(|state| opinions_affected_by_edit(state, &service)).unwrap_or_default();
         let old = former.map(|state| state.spec.clone());
         let same_names = old.as_ref().is_some_and(|old| have_same_names(old, &service));
         if let Some(old) = &old {
@@ -187,7 +188,7 @@ impl State {
             }
             fit_endpoints(state, &spec, at, mark);
             if flattens {
-                inherit_addresses(state, &spec, *data.logic_version);
+                inherit_replaced_endpoint_addresses(state, &spec, *data.logic_version);
             }
             let host_names: BTreeSet<_> = spec.host_names().collect();
             state.hosts.0.retain(|name, _| host_names.contains(name));
@@ -203,7 +204,11 @@ impl State {
 /// Gives new host names the addresses of the served endpoints that they replace.
 ///
 /// A name that was declared before replaces nothing, even if it has never resolved.
-fn inherit_addresses(state: &mut ServiceState, spec: &Service, logic_version: u32) {
+fn inherit_replaced_endpoint_addresses(
+    state: &mut ServiceState,
+    spec: &Service,
+    logic_version: u32,
+) {
     let unresolved = state.spec.host_names().filter(|name| !state.hosts.0.contains_key(*name));
     let unresolved: BTreeSet<_> = unresolved.collect();
     state.hosts.inherit(&state.selection.served, spec);
@@ -240,7 +245,7 @@ fn endpoints_to_reconcile<'a>(
 }
 
 /// Returns the opinions and verdicts that a new declaration can discard.
-fn discardable_opinions(state: &ServiceState, new: &Service) -> Vec<KnownOpinion> {
+fn opinions_affected_by_edit(state: &ServiceState, new: &Service) -> Vec<KnownOpinion> {
     let removed = endpoints_to_reconcile(state, &state.spec, new).removed;
     // The first endpoint also holds the checks that have their own address.
     let endpoints = removed.into_iter().chain(state.spec.first_endpoint());
@@ -292,19 +297,19 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: 
     state.endpoints.insert_all(added);
     if state.endpoints.len() != spec.endpoints().count() {
         let names: BTreeSet<&EndpointName> = spec.endpoints().map(|(_, one)| &one.name).collect();
-        state.endpoints.retain(sorted_key_filter(names.into_iter()));
+        state.endpoints.retain(sorted_endpoint_name_filter(names.into_iter()));
     }
     if let Some(first) = spec.first_endpoint().and_then(|it| state.endpoints.get_mut(&it.name)) {
         for (name, check) in dependencies {
             first.checks.insert(name, check);
         }
     }
-    state.automatic.admission.retain(sorted_key_filter(state.endpoints.keys()));
-    state.leased.retain(sorted_key_filter(state.endpoints.keys()));
+    state.automatic.admission.retain(sorted_endpoint_name_filter(state.endpoints.keys()));
+    state.leased.retain(sorted_endpoint_name_filter(state.endpoints.keys()));
 }
 
 /// Returns a filter for `retain` on a sorted map, which keeps the keys among these sorted names.
-fn sorted_key_filter<'a, V>(
+fn sorted_endpoint_name_filter<'a, V>(
     names: impl Iterator<Item = &'a EndpointName>,
 ) -> impl FnMut(&EndpointName, &mut V) -> bool {
     let mut names = names.peekable();
@@ -518,7 +523,7 @@ mod tests {
             state.change_service(&spec.id, |service, _| *service = after);
             state.note_forgotten(&spec.id, known_opinions(&before, |_| true));
             let expected = core::mem::take(&mut state.opinions);
-            state.note_forgotten(&spec.id, discardable_opinions(&before, &spec));
+            state.note_forgotten(&spec.id, opinions_affected_by_edit(&before, &spec));
             assert_eq!(core::mem::take(&mut state.opinions), expected, "step {step}");
         }
     }

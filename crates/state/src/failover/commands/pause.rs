@@ -61,7 +61,7 @@ impl State {
     pub(crate) fn paused_until(&self, id: &ServiceId) -> Option<Timestamp> {
         let service = &self.data.services.get(id)?.spec;
         let pauses = pauses_of((self.data.pause.as_ref(), &self.data.pauses), service);
-        pauses.map(|(_, pause)| pause.expires_at).chain(self.window_pause_end(service)).max()
+        pauses.map(|(_, pause)| pause.expires_at).chain(self.maintenance_pause_end(service)).max()
     }
 
     /// Checks that the part exists and that there is room for its pause.

@@ -111,7 +111,7 @@ impl State {
         // These brakes may have begun since the last decision.
         let is_exempt = self.data.settings.exempt_outages
             && self.service(id)?.earliest_failure_time().is_some();
-        let budget_wait = self.move_budget_wait_end(id).filter(|_| !is_exempt);
+        let budget_wait = self.move_budget_available_at(id).filter(|_| !is_exempt);
         if let Some(until) = self.hidden_until(id).max(budget_wait) {
             let brakes = "a pause, the warm-up or the group's budget";
             return refused(format!("{brakes} holds service {id} until {until}"));

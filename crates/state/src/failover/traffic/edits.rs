@@ -74,7 +74,7 @@ impl<'a> TrafficPlanner<'a> {
                 .service
                 .pool_named(name)
                 .ok_or_else(|| not_found("pool", format!("{name} of service {id}")))?,
-            None => self.default_target(usual)?,
+            None => self.default_failover_pool(usual)?,
         };
         let is_outranked = self.records.iter().any(|it| it.precedence() == Precedence::Destination);
         // Only an operator who names the first pool undoes a plan's switch away from it.
@@ -95,7 +95,8 @@ impl<'a> TrafficPlanner<'a> {
             edits.switchover = edits.target.clone().filter(|it| self.service.needs_switchover(it));
             return Ok(edits);
         }
-        edits.skips_delays = !self.is_serving(target) || self.family_awaits_failback(target);
+        edits.skips_delays =
+            !self.is_serving(target) || self.address_family_awaits_failback(target);
         let is_same = |stored: &Override| stored.target == edits.target;
         if let Some(kept) =
             edits.ended.iter().position(|it| is_same(it) && self.has_requested_duration(it))
@@ -133,7 +134,7 @@ impl<'a> TrafficPlanner<'a> {
         let mut holds =
             self.records.iter().filter(|it| it.has_active_effect(IntentEffect::HoldFailback));
         if !is_home && let Some(hold) = holds.find(|it| it.selector.covers_pool(&target.name)) {
-            return Err(self.request.override_rejection(hold));
+            return Err(self.request.conflicting_override_error(hold));
         }
         let placed = self.service.guidance.placement.as_ref().filter(|_| ends_placement);
         let run = placed.and_then(|placed| self.state.data.runs.get(&RunId(placed.run)));
@@ -142,7 +143,7 @@ impl<'a> TrafficPlanner<'a> {
             return Err(self.request.rejection(why, format!("holdfast plan status {}", run.id)));
         }
         let has_returned =
-            is_home && self.is_serving(target) && !self.family_awaits_failback(target);
+            is_home && self.is_serving(target) && !self.address_family_awaits_failback(target);
         Ok(TrafficEdits {
             target: Some(target.name.clone()),
             is_failback: true,
@@ -155,7 +156,7 @@ impl<'a> TrafficPlanner<'a> {
     }
 
     /// Returns `true` if one address family has failed over alone, and its return is held.
-    fn family_awaits_failback(&self, target: &Pool) -> bool {
+    fn address_family_awaits_failback(&self, target: &Pool) -> bool {
         let answer = &self.service.selection;
         let held = self.service.blocked.as_ref().and_then(|it| answer.pool_move(&it.wanted));
         held.is_some_and(|[_, destination]| destination == Some(&target.name))
@@ -241,7 +242,7 @@ impl<'a> TrafficPlanner<'a> {
     }
 
     /// Returns the pool to which the service has failed over already, or else the next healthy one.
-    fn default_target(&self, usual: &Pool) -> Result<&'a Pool, Rejection> {
+    fn default_failover_pool(&self, usual: &Pool) -> Result<&'a Pool, Rejection> {
         let id = self.request.service;
         let is_fit = |pool: &&Pool| self.pool_problem(pool).is_none();
         let next_writer =
@@ -318,7 +319,7 @@ impl<'a> TrafficPlanner<'a> {
         let missing = usize::from(*min_up).checked_sub(usable).filter(|missing| *missing > 0)?;
         if drains.len() >= missing {
             let why = format!("pool {name} is drained by {}", drains[0].owner);
-            return Some(PoolProblem { why, next_step: self.end_command(drains[0]) });
+            return Some(PoolProblem { why, next_step: self.command_to_end_drain(drains[0]) });
         }
         failures.truncate(MAX_NAMED);
         let why = match failures.is_empty() {
@@ -333,7 +334,7 @@ impl<'a> TrafficPlanner<'a> {
         Some(PoolProblem { why, next_step })
     }
 
-    fn end_command(&self, drain: &Intent) -> String {
+    fn command_to_end_drain(&self, drain: &Intent) -> String {
         let stored = self.overrides().find(|it| drain.owner == IntentOwner::Override(it.id));
         match stored.map(|stored| &stored.order) {
             Some(Order::Drain(scope)) => self.undrain_command(scope),

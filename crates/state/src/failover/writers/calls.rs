@@ -13,7 +13,7 @@ use holdfast_ops::resource::{Hook, HookType, Period};
 use holdfast_types::id::{CallId, EndpointName};
 
 use super::plans::delay_fence;
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::recovery::hook_call::{CallOwner, CallSide, CallStatus, EndedCall, NewCall};
 
 /// Pause after the first failure of an action, which doubles with each further one.
@@ -33,7 +33,7 @@ fn had_no_effect(ended: &EndedCall) -> bool {
     ended.attempts == 0 || ended.attempts == 1 && ended.result.status == CallStatus::Refused
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Calls the hook, unless a call is open or the pause after a failure lasts.
     pub(super) fn call(&mut self, action: Action, other: &EndpointName) {
         let last = self.retry_of(action, other).as_ref().filter(|retry| retry.action == action);
@@ -144,7 +144,7 @@ impl Pass<'_, '_> {
     }
 
     /// Takes back a `detach` that nobody has claimed, as when the writer's guard has died with it.
-    pub(super) fn cancel_unclaimed_detach(&mut self) {
+    pub(super) fn cancel_unclaimed_detach_call(&mut self) {
         let open = &self.state.data.calls.open;
         let unclaimed = self.writer.call.take_if(|call| {
             call.action == Action::Detach && open.get(&call.id).is_some_and(|it| it.claims == 0)

@@ -14,7 +14,7 @@ use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::time::Timestamp;
 
-use super::Pass;
+use super::WriterReconciler;
 use crate::log::command::{ActorKind, Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -149,7 +149,8 @@ impl State {
             );
         }
         let moves = !writer.unknown && endpoint.name != writer.endpoint.endpoint;
-        if moves && self.diagnosed_verdict(service, writer, &endpoint.name) == Verdict::Down {
+        if moves && self.verdict_adjusted_for_role(service, writer, &endpoint.name) == Verdict::Down
+        {
             let problem = format!("{} is down", endpoint.name);
             let problem = self.append_missing_heartbeat_note(problem, service, &endpoint.name);
             return refused(problem, format!("holdfast explain {id}"));
@@ -194,7 +195,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Undoes a command's changes to overrides if its switchover has failed.
     pub(super) fn finish_switchover_command(&mut self) {
         let has_failed = !self.writer.refusal.is_empty();

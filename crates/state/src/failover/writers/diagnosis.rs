@@ -18,7 +18,7 @@ use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::WRITER_DIAGNOSIS;
 use holdfast_types::spec::Mode;
 
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::failover::verdicts::{counted_region, is_heartbeat};
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::CallStatus;
@@ -32,7 +32,7 @@ impl State {
         id: &ServiceId,
     ) -> Vec<EndpointName> {
         let excused = self.with_writer(work, id, |pass| {
-            pass.diagnose();
+            pass.update_writer_diagnosis();
             pass.service
                 .endpoints
                 .keys()
@@ -44,7 +44,7 @@ impl State {
     }
 
     /// Returns an endpoint's fresh verdict, but `Up` if it is down and still fit for its role.
-    pub(super) fn diagnosed_verdict(
+    pub(super) fn verdict_adjusted_for_role(
         &self,
         service: &ServiceState,
         writer: &Writer,
@@ -66,13 +66,16 @@ impl State {
         writer: &Writer,
         name: &EndpointName,
     ) -> bool {
-        if self.diagnosed_verdict(service, writer, &writer.endpoint.endpoint) != Verdict::Down {
+        if self.verdict_adjusted_for_role(service, writer, &writer.endpoint.endpoint)
+            != Verdict::Down
+        {
             return self.fresh_verdict(service, name) == Verdict::Up;
         }
         let needs_proof =
             self.data.logic_version >= WRITER_DIAGNOSIS && service.spec.switchover().is_some();
         let was_up = service.endpoints.get(name).is_some_and(|it| it.verdict == Verdict::Up);
-        self.diagnosed_verdict(service, writer, name) == Verdict::Up || needs_proof && was_up
+        self.verdict_adjusted_for_role(service, writer, name) == Verdict::Up
+            || needs_proof && was_up
     }
 
     /// Returns `true` for a writer that is kept, and for an overloaded standby, which still replicates.
@@ -132,13 +135,13 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Updates the writer's diagnosis. It stays as it is while too few opinions are fresh.
-    pub(super) fn diagnose(&mut self) {
+    pub(super) fn update_writer_diagnosis(&mut self) {
         if self.state.data.logic_version < WRITER_DIAGNOSIS {
             return;
         }
-        self.expire_last_failover();
+        self.expire_last_failover_record();
         let name = &self.writer.endpoint.endpoint;
         let is_down =
             self.service.endpoints.get(name).is_some_and(|it| it.verdict == Verdict::Down);
@@ -249,7 +252,7 @@ impl Pass<'_, '_> {
     }
 
     /// Ends the diagnosis of a writer whose lease has gone to another endpoint.
-    pub(super) fn close_diagnosis(&mut self) {
+    pub(super) fn close_former_writer_diagnosis(&mut self) {
         // A lost host times out as a busy server does, but its guard does not release the lease.
         let was_lost = self.is_guarded() && !self.writer.stopped;
         let last = self.writer.last_failover.take();
@@ -260,7 +263,7 @@ impl Pass<'_, '_> {
     }
 
     /// Forgets the last failover once it has helped.
-    fn expire_last_failover(&mut self) {
+    fn expire_last_failover_record(&mut self) {
         let Writer { diagnosis, last_failover, .. } = &mut self.writer;
         let Some(last) = last_failover else { return };
         if diagnosis.is_some_and(|it| it.symptom == last.symptom) {

@@ -11,7 +11,7 @@ use holdfast_ops::resource::{Hook, HookType, ResourceKey, ResourceKind};
 use holdfast_types::id::{CallId, EndpointName, ResourceName};
 use holdfast_types::spec::Service;
 
-use super::Pass;
+use super::WriterReconciler;
 use crate::State;
 use crate::pipeline::{ApplyContext, Touch};
 use crate::recovery::hook_call::{
@@ -33,7 +33,7 @@ impl State {
     }
 
     /// Marks the services whose guards run this resource as their switchover hook.
-    pub(crate) fn mark_services_using_guard_hook(
+    pub(crate) fn mark_hook_services_for_evaluation(
         &self,
         work: &mut ApplyContext<'_>,
         key: &ResourceKey,
@@ -49,7 +49,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Checks the guards of the endpoints that are up. The others have alerts of their own.
     pub(super) fn check_guards(&mut self) {
         let Some(hook) = self.state.guard_hook(&self.service.spec).cloned() else {

@@ -9,7 +9,7 @@ use holdfast_types::logic_version::DURABLE_WRITERS;
 use holdfast_types::name::DnsName;
 use holdfast_types::time::Timestamp;
 
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::State;
 use crate::log::command::Rejection;
 use crate::pipeline::ApplyContext;
@@ -126,7 +126,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     fn doubt(&mut self) {
         self.cancel_if(|_| true);
         let writer = &mut self.writer;

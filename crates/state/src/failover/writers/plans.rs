@@ -8,7 +8,7 @@ use holdfast_failover::writer::{DEMOTE, PROMOTE, Writer, WriterState};
 use holdfast_ops::resource::{PlanStep, RecoveryPlan};
 use holdfast_types::id::{EndpointName, RunId, ServiceId};
 
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::log::command::Rejection;
 use crate::pipeline::ApplyContext;
 use crate::recovery::hook_call::{Call, CallOwner};
@@ -173,7 +173,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Returns `true` if the run that moves the writer has promoted its target beforehand.
     pub(super) fn is_promoted_by_run(&self) -> bool {
         let Some(run) = self.placing_run().filter(|run| run.is_open()) else { return false };

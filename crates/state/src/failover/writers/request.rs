@@ -10,7 +10,7 @@ use holdfast_failover::writer::{SwitchoverOrigin, WriterAction};
 use holdfast_types::id::{EndpointName, PoolName, ServiceId};
 use holdfast_types::spec::AllDown;
 
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::pipeline::ApplyContext;
 use crate::{ServiceState, State};
 
@@ -82,7 +82,7 @@ impl ServiceState {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Returns the request in a decision. A changed declaration or priority alone is none.
     fn request_of(&self, proposal: &Proposal<'_>, decision: &Decision) -> Option<Request> {
         let Selection { active, served, basis, .. } = &decision.selection;

@@ -12,7 +12,7 @@ use holdfast_types::id::EndpointName;
 use holdfast_types::spec::Mode;
 use holdfast_types::time::Timestamp;
 
-use super::Pass;
+use super::WriterReconciler;
 
 /// Number of failures in a row after which an action is taken not to work.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
@@ -29,7 +29,7 @@ fn earliest_rejoin_time(standby: &Standby) -> Timestamp {
     standby.stalled_at + pause.min(LONGEST_PAUSE)
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     pub(super) fn keep_standbys(&mut self) {
         if self.service.spec.failover.mode == Mode::Observe {
             return;

@@ -15,7 +15,7 @@ use holdfast_types::id::{EndpointName, RunId, ServiceId};
 use holdfast_types::logic_version::DURABLE_WRITERS;
 
 use super::request::Request;
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::State;
 use crate::pipeline::ApplyContext;
 use crate::recovery::run::PlanRun;
@@ -39,7 +39,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     /// Takes a request and the hook's last result, and advances the switchover.
     pub(super) fn switch_over(&mut self, request: Option<&Request>) {
         self.drop_outdated(request);
@@ -132,7 +132,7 @@ impl Pass<'_, '_> {
         let is_silent = self.writer.diagnosis.is_some_and(|it| !it.symptom.has_explicit_cause());
         let is_marked = self.writer.call.iter().any(|call| call.marked.contains(to));
         if is_urgent && is_silent && is_marked && self.is(to, Verdict::Up) {
-            self.cancel_unclaimed_detach();
+            self.cancel_unclaimed_detach_call();
         }
         let standby = self.writer.standbys.get(to).cloned().unwrap_or_default();
         if !self.can_take_over(to) {
@@ -239,7 +239,7 @@ impl Pass<'_, '_> {
 
     fn take_grant(&mut self, holder: &Served) {
         if holder.endpoint != self.writer.endpoint.endpoint {
-            self.close_diagnosis();
+            self.close_former_writer_diagnosis();
         }
         let before = core::mem::replace(&mut self.writer.endpoint, holder.clone()).endpoint;
         let was_stopped = core::mem::take(&mut self.writer.stopped) || self.is_guarded();

@@ -10,7 +10,7 @@ use holdfast_failover::writer::{SwitchoverPhase, WriteOutage, WriterAction, Writ
 use holdfast_failover::writer_lease::AuthorizationStep;
 use holdfast_types::id::ServiceId;
 
-use super::{Pass, Promoter};
+use super::{Promoter, WriterReconciler};
 use crate::State;
 use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
@@ -25,7 +25,7 @@ impl State {
         self.with_writer(work, id, |pass| {
             // A hook's result in this entry may have changed what the selection relied on.
             let was_kept = pass.writer.is_down_without_failover();
-            pass.diagnose();
+            pass.update_writer_diagnosis();
             if pass.writer.is_down_without_failover() != was_kept {
                 pass.due = Some(pass.at);
             }
@@ -47,7 +47,7 @@ impl State {
     }
 }
 
-impl Pass<'_, '_> {
+impl WriterReconciler<'_, '_> {
     fn keep(&mut self) {
         let writer = &self.writer;
         let from = writer.previous.clone().filter(|it| self.service.spec.endpoint(it).is_some());

@@ -90,7 +90,7 @@ pub enum LimitKind {
 
 impl LimitKind {
     /// Reads the field `what` of the rejection.
-    pub fn from_stored(what: &str) -> Option<Self> {
+    pub fn from_stored_name(what: &str) -> Option<Self> {
         Some(match what {
             "open incidents" => Self::OpenIncidents,
             "overrides" => Self::Overrides,
@@ -120,7 +120,7 @@ impl Rejection {
     /// Returns the scope, such as `region eu`, of a pause that was not found.
     ///
     /// Returns `None` for the pause of the whole cluster, and for any other rejection.
-    pub fn missing_pause_scope(&self) -> Option<&str> {
+    pub fn scope_of_missing_pause(&self) -> Option<&str> {
         match self {
             Self::NotFound { kind, name } if kind == "pause" => name.strip_prefix("of "),
             _ => None,

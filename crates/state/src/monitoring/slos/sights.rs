@@ -53,7 +53,7 @@ fn endpoint_states<'a>(
     slo: &Slo,
     has_trail: &dyn Fn(&str) -> bool,
 ) -> BTreeMap<&'a str, Sight<'a>> {
-    let outdated = outdated_answer(service);
+    let outdated = worst_outdated_provider_answer(service);
     let selection = outdated.as_ref().unwrap_or(&service.selection);
     // Clients get SERVFAIL during a withdrawal.
     let withdrawal = || data.authorizations.get(&service.spec.id)?.withdrawal.as_ref();
@@ -96,7 +96,7 @@ fn endpoint_states<'a>(
 }
 
 /// Returns the worst earlier answer that a DNS provider still has, if it fails clients.
-fn outdated_answer(service: &ServiceState) -> Option<Selection> {
+fn worst_outdated_provider_answer(service: &ServiceState) -> Option<Selection> {
     let outages = service.deliveries.iter().map(|it| (service.provider_outage(it), it));
     let (outage, worst) = outages.max_by_key(|(outage, _)| *outage)?;
     (outage != Outage::None).then(|| {

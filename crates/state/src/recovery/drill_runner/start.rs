@@ -54,7 +54,7 @@ impl State {
         };
         self.check_drill(&run, by).map_err(refused)?;
         run.agent = self.agent_to_cut(&run.spec).map_err(refused)?;
-        self.check_dns_fault(&run.spec).map_err(refused)?;
+        self.check_can_inject_dns_fault(&run.spec).map_err(refused)?;
         self.check_drill_plans(&run).map_err(refused)?;
         let (id, drill) = (run.id, name.clone());
         let event = Event::DrillStarted { run: id, drill, reason: reason.into() };
@@ -285,7 +285,7 @@ impl State {
     }
 
     /// Checks that the agent whose DNS a drill stops can get a lease. Errors: why it cannot.
-    fn check_dns_fault(&self, spec: &Drill) -> Result<(), String> {
+    fn check_can_inject_dns_fault(&self, spec: &Drill) -> Result<(), String> {
         let Some(name) = &spec.fault.dns else { return Ok(()) };
         let agent = self.data.agents.values().find(|state| state.agent.name == *name);
         if !agent.is_some_and(|state| state.roles.as_ref().is_none_or(|roles| roles.dns)) {

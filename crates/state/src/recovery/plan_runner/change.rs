@@ -368,7 +368,7 @@ impl State {
         let report = Headroom { percent, at: self.data.at };
         pools.insert(pool.clone(), report);
         self.data.unindexed().headroom.insert(id.clone(), pools);
-        self.apply_headroom(work, id, pool, report);
+        self.apply_headroom_report(work, id, pool, report);
         self.unchecked.add_service(id);
         Ok(Reply::Done)
     }

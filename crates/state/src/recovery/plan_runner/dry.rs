@@ -25,7 +25,7 @@ impl State {
     pub fn dry_run(&self, request: &RunRequest) -> Result<DryRun, Rejection> {
         let run = self.prepare_run(request, Actor::system())?;
         if let Some(region) = self.region_for_new_run(&request.of) {
-            self.check_region_idle(region)?;
+            self.check_no_open_evacuation_run(region)?;
             return self.preview_evacuation(run, region);
         }
         self.check_free(&run)?;

@@ -57,7 +57,10 @@ impl State {
     }
 
     /// Checks that no other run is changing the evacuation of a region.
-    pub(super) fn check_region_idle(&self, region: &RegionName) -> Result<(), Rejection> {
+    pub(super) fn check_no_open_evacuation_run(
+        &self,
+        region: &RegionName,
+    ) -> Result<(), Rejection> {
         let last = self.data.evacuations.get(region).and_then(|it| self.data.runs.get(&it.run));
         let Some(run) = last.filter(|run| run.is_open()) else { return Ok(()) };
         Err(refused(
@@ -120,13 +123,13 @@ impl State {
         for id in &reached {
             work.touch(id, Touch::Ordered);
             if is_returning {
-                self.end_migrated_placement(work, id, region);
+                self.end_legacy_evacuation_placement(work, id, region);
             }
         }
     }
 
     /// Ends what an evacuation from before logic version 19 has left in a service's placement.
-    fn end_migrated_placement(
+    fn end_legacy_evacuation_placement(
         &mut self,
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
@@ -163,7 +166,7 @@ impl State {
                 evacuation.set_service_included(&id, is_covered)
             });
             if !is_covered {
-                self.end_migrated_placement(work, &id, region);
+                self.end_legacy_evacuation_placement(work, &id, region);
             }
             self.change_service(&id, |service, _| service.recheck = Some(now + NEXT_ENTRY));
             turn.task.until = Some(now + NEXT_ENTRY);
@@ -177,7 +180,7 @@ impl State {
         if !turn.undo
             && let Some((service, target)) = self.data.services.get(&id).zip(turn.target_mut())
         {
-            service.correct_expected_pool(target);
+            service.set_target_to_serving_pool(target);
         }
         Progress::Done
     }
@@ -221,7 +224,7 @@ impl State {
             && service.automatic.active.as_ref() != Some(home)
         {
             self.change_service(id, |service, _| {
-                service.set_home_pool(home);
+                service.force_active_pool(home);
                 service.recheck = service.recheck.into_iter().chain([now + SWITCHOVER_RETRY]).min();
             });
         }
@@ -301,7 +304,7 @@ impl State {
         let mut copy = Self::restore(data);
         copy.preview_decision_after_change(id, |copy, work| {
             if evacuation.is_returning {
-                copy.end_migrated_placement(work, id, region);
+                copy.end_legacy_evacuation_placement(work, id, region);
             }
             Ok(())
         })?;
@@ -331,10 +334,10 @@ impl State {
                     awaited.map(|it| IntentObstacle::Dependency(it.service.clone()).to_string());
                 if let Some(why) = awaited.or_else(|| after.reason_not_evacuated(region)) {
                     remaining.insert(id.clone(), why);
-                    before.correct_expected_pool(target);
+                    before.set_target_to_serving_pool(target);
                     continue;
                 }
-                after.correct_expected_pool(target);
+                after.set_target_to_serving_pool(target);
                 let verb = if after.selection.same_answer(&before.selection) {
                     "stay on"
                 } else {
@@ -365,7 +368,7 @@ impl ServiceState {
     }
 
     /// Replaces the pool that a run expected by the one that serves.
-    fn correct_expected_pool(&self, target: &mut RunTarget) {
+    fn set_target_to_serving_pool(&self, target: &mut RunTarget) {
         if let Some(serving) = &self.selection.active {
             target.to = serving.clone();
             target.from.retain(|pool| pool != serving);

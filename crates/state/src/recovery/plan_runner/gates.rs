@@ -219,8 +219,9 @@ impl State {
         let until = turn.task.until.unwrap_or(at + hold).max(watched_again);
         // The time counts from when the DNS providers have accepted the run's move.
         let has_moved = turn.target().is_some_and(|target| target.before.is_some());
-        let undelivered =
-            self.await_delivery(turn).filter(|_| has_moved && turn.task.until.is_none());
+        let undelivered = self
+            .await_dns_provider_delivery(turn)
+            .filter(|_| has_moved && turn.task.until.is_none());
         turn.task.until = undelivered.is_none().then_some(until);
         if self.are_down(&id, core::slice::from_ref(&to)) {
             return Progress::Failed(format!("pool {to} is down"));

@@ -20,7 +20,7 @@ use crate::recovery::run::{PlanRun, StepRecord, StepState, StepTask};
 /// Tasks by the wave and place of their step.
 type CatchUpTasks = BTreeMap<(u16, u16), Vec<StepTask>>;
 
-fn awaits_providers(step: &PlanStep) -> bool {
+fn step_waits_for_dns_providers(step: &PlanStep) -> bool {
     step.watches() || matches!(step.r#type, StepType::WaitTtl | StepType::Verify)
 }
 
@@ -43,7 +43,7 @@ fn step_needs_deferred_service(
 /// Returns `true` if a record repeats a step that waits for providers.
 pub(super) fn is_repeated_provider_wait(run: &PlanRun, place: usize) -> bool {
     let record = &run.steps[place];
-    run.declared(record).is_some_and(awaits_providers)
+    run.declared(record).is_some_and(step_waits_for_dns_providers)
         && run.steps[..place].iter().any(|it| (it.wave, it.step) == (record.wave, record.step))
 }
 
@@ -69,12 +69,12 @@ pub(super) fn due_catch_up_tasks(
     let steps: CatchUpTasks =
         owing().filter(is_beside).map(|it| ((wave, it.step), it.deferred.clone())).collect();
     let acts = steps.keys().any(|&(_, place)| has_effect(step_at(place)));
-    let gates = lag_gates_to_repeat(run, wave, first, &left, at);
+    let gates = replication_lag_gates_to_repeat(run, wave, first, &left, at);
     Some(if acts && !gates.is_empty() { gates } else { steps })
 }
 
 /// Returns the gates on lag before a step that the services left behind passed too long ago.
-fn lag_gates_to_repeat(
+fn replication_lag_gates_to_repeat(
     run: &PlanRun,
     wave: u16,
     place: u16,
@@ -129,7 +129,7 @@ impl State {
             !task.problem.is_empty() && delivery.is_some_and(|it| it.is_overdue())
         };
         run.heading.is_none()
-            && run.declared(record).is_some_and(awaits_providers)
+            && run.declared(record).is_some_and(step_waits_for_dns_providers)
             && !record.tasks.is_empty()
             && record.tasks.iter().all(is_overdue)
     }

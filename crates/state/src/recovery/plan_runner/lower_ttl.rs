@@ -25,12 +25,12 @@ impl State {
         let run = turn.run.id.0;
         if service.guidance.ttl_lowered_by.is_none_or(|other| run < other) {
             let id = service.spec.id.clone();
-            self.set_ttl_owner(&id, Some(run));
+            self.set_ttl_lowering_run(&id, Some(run));
         }
         if !is_low {
             return Progress::Open;
         }
-        if let Some(progress) = self.await_delivery(turn) {
+        if let Some(progress) = self.await_dns_provider_delivery(turn) {
             return progress;
         }
         let at = self.data.at;
@@ -48,13 +48,13 @@ impl State {
         for id in run.targets.keys() {
             let owner = self.data.services.get(id).and_then(|it| it.guidance.ttl_lowered_by);
             if owner == Some(run.id.0) {
-                self.set_ttl_owner(id, None);
+                self.set_ttl_lowering_run(id, None);
             }
         }
     }
 
     /// Records which run keeps a TTL low. The answer follows in the next entry.
-    fn set_ttl_owner(&mut self, id: &ServiceId, run: Option<u64>) {
+    fn set_ttl_lowering_run(&mut self, id: &ServiceId, run: Option<u64>) {
         let at = self.data.at;
         self.change_service(id, |service, _| {
             service.guidance.ttl_lowered_by = run;

@@ -57,7 +57,7 @@ impl State {
         let run = PlanRun { drill, ..self.prepare_run(request, by)? };
         match self.region_for_new_run(&request.of) {
             Some(region) => {
-                self.check_region_idle(region)?;
+                self.check_no_open_evacuation_run(region)?;
                 self.begin_evacuation_run(work, &run, region);
             }
             None => self.check_free(&run)?,

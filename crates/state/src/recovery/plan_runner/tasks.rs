@@ -158,7 +158,9 @@ impl State {
             StepType::Wait => done_if(*turn.task.until.get_or_insert(at + turn.step.hold()) <= at),
             StepType::LowerTtl => self.lower_ttl(turn),
             StepType::WaitTtl => self.await_ttl_expiry(turn),
-            StepType::Verify => self.await_delivery(turn).unwrap_or(done_if(turn.task.stage > 0)),
+            StepType::Verify => {
+                self.await_dns_provider_delivery(turn).unwrap_or(done_if(turn.task.stage > 0))
+            }
             StepType::Notify => Progress::Done,
             StepType::Approval => self.await_approval(turn),
             StepType::Plan => self.run_child(work, turn),
@@ -170,7 +172,7 @@ impl State {
     }
 
     /// Returns the progress of a task while a DNS provider lacks the answer of its service.
-    pub(super) fn await_delivery(&self, turn: &TaskContext<'_>) -> Option<Progress> {
+    pub(super) fn await_dns_provider_delivery(&self, turn: &TaskContext<'_>) -> Option<Progress> {
         let delivery = self.service_of(turn)?.oldest_pending_delivery()?;
         Some(match delivery.is_overdue() {
             true => Progress::Held(describe_delivery_lag(delivery, &self.data.failing_providers)),
@@ -179,7 +181,7 @@ impl State {
     }
 
     fn await_ttl_expiry(&self, turn: &mut TaskContext<'_>) -> Progress {
-        if let Some(progress) = self.await_delivery(turn) {
+        if let Some(progress) = self.await_dns_provider_delivery(turn) {
             return progress;
         }
         let at = self.data.at;

@@ -25,7 +25,7 @@ pub(crate) fn conditions(data: &Snapshot) -> impl Iterator<Item = (AlertKey, Con
 }
 
 /// Checks that a region group with a quorum still has one without this member.
-pub(crate) fn check_removal(data: &Snapshot, id: AgentId) -> Result<(), Rejection> {
+pub(crate) fn check_removal_keeps_quorum(data: &Snapshot, id: AgentId) -> Result<(), Rejection> {
     if data.logic_version < REGION_QUORUM_GUARD || is_lost(data, id) {
         return Ok(());
     }

@@ -69,7 +69,7 @@ impl State {
             return Ok(());
         }
         let changes = self.traffic_changes(command).unwrap_or_default();
-        if !changes.iter().all(|(id, change)| self.is_elective_change(id, change)) {
+        if !changes.iter().all(|(id, change)| self.is_non_emergency_move(id, change)) {
             return Ok(());
         }
         for (id, _) in changes {
@@ -133,7 +133,7 @@ impl State {
     }
 
     /// Returns `false` if a change responds to a failure, or keeps traffic where it is.
-    fn is_elective_change(&self, id: &ServiceId, change: &TrafficChange) -> bool {
+    fn is_non_emergency_move(&self, id: &ServiceId, change: &TrafficChange) -> bool {
         let Some(service) = self.data.services.get(id) else { return true };
         let served = &service.selection.served;
         let is_failing = service.selection.refused

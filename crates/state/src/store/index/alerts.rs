@@ -101,7 +101,7 @@ impl AlertIndex {
     }
 
     /// Returns the lightest firing alert of all regions that have a large outage.
-    pub(crate) fn least_important_in_large_outage(&self) -> Option<&Weight> {
+    pub(crate) fn least_important_outage_alert(&self) -> Option<&Weight> {
         let outages = self.below_regions.values().filter(|alerts| alerts.len() > LARGE_OUTAGE);
         outages.filter_map(BTreeSet::first).min()
     }

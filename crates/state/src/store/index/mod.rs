@@ -139,7 +139,7 @@ impl Index {
         for (name, revisions) in &data.revisions {
             index.revisions.changed(name, &[], revisions);
         }
-        Self::with_remaining_indexes(index, data)
+        Self::build_remaining_indexes(index, data)
     }
 
     /// Returns what a rehearsal needs to know about services and zones, without visiting them.
@@ -158,7 +158,7 @@ impl Index {
     }
 
     /// Adds everything except services, zones and revisions.
-    fn with_remaining_indexes(mut index: Self, data: &Snapshot) -> Self {
+    fn build_remaining_indexes(mut index: Self, data: &Snapshot) -> Self {
         for order in data.overrides.values() {
             index.orders.changed(None, Some(order));
         }

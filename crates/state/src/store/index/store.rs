@@ -70,7 +70,7 @@ pub(crate) fn complete_forked_index(
     snapshot: Snapshot,
     fork: Index,
 ) -> (Guarded<Snapshot>, Guarded<Index>) {
-    let index = Index::with_remaining_indexes(fork, &snapshot);
+    let index = Index::build_remaining_indexes(fork, &snapshot);
     (Guarded(snapshot), Guarded(index))
 }
 
@@ -276,7 +276,7 @@ impl State {
     ///
     /// `changes` holds the differing records, if they are known and few.
     pub(crate) fn put_zone(&mut self, mut zone: ZoneState, changes: Option<ZoneChanges>) {
-        zone.skip_offline_serial(self.data.0.logic_version);
+        zone.round_serial_up_to_even(self.data.0.logic_version);
         let after = IndexedZone::of(&zone);
         let apex = &after.zone.name;
         self.unchecked.add_zone(apex);
@@ -301,7 +301,7 @@ impl State {
         let serial = zone.serial();
         let result = change(zone);
         if zone.serial() != serial {
-            zone.skip_offline_serial(self.data.0.logic_version);
+            zone.round_serial_up_to_even(self.data.0.logic_version);
         }
         let after = IndexedZone::of(zone);
         self.index.0.zone_changed(Some(&before), Some(&after), None);

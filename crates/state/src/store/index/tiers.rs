@@ -22,7 +22,7 @@ impl BudgetQueuePosition {
             service.blocked.as_ref().filter(|_| service.earliest_failure_time().is_some());
         let has_failed_over = !service.moves.is_empty()
             && service.earliest_failure_time().is_none()
-            && service.endpoints.values().any(EndpointState::has_failed);
+            && service.endpoints.values().any(EndpointState::is_down_or_ejected);
         Self {
             tier: service.tier(),
             has_failed_over,
@@ -55,12 +55,16 @@ impl TierIndex {
     }
 
     /// Returns the number of services in more important tiers that have not failed over yet.
-    pub(crate) fn count_in_higher_tiers(&self, tier: u8) -> usize {
+    pub(crate) fn count_unmoved_higher_tier_services(&self, tier: u8) -> usize {
         self.count(|place| place.tier < tier && !place.has_failed_over)
     }
 
     /// Returns the number of those that wait for a budget with a failed endpoint in their answer.
-    pub(crate) fn count_waiting_in_higher_tiers(&self, tier: u8, budget: BlockReason) -> usize {
+    pub(crate) fn count_waiting_higher_tier_services(
+        &self,
+        tier: u8,
+        budget: BlockReason,
+    ) -> usize {
         self.count(|place| place.tier < tier && place.waits_for == Some(budget))
     }
 

@@ -46,8 +46,8 @@ pub(crate) fn names_of_service(
         _ => Vec::new(),
     };
     let served = if refused { &[][..] } else { served };
-    let serving =
-        (data.logic_version >= EXTERNAL_SERVICES).then(|| serving_shares(data, state, served));
+    let serving = (data.logic_version >= EXTERNAL_SERVICES)
+        .then(|| service_traffic_shares(data, state, served));
     let own = NameTerms { refused, lease, flattened, serving, ..terms.clone() };
     let mut names = Vec::from([(spec.dns.name.clone(), NameAnswers::new(own, sets.into()))]);
     if spec.dns.external {
@@ -153,7 +153,7 @@ fn answered<'a>(data: &'a Snapshot, state: &'a ServiceState) -> (&'a [Served], O
 }
 
 /// Returns the traffic shares of a service.
-fn serving_shares(data: &Snapshot, state: &ServiceState, served: &[Served]) -> LazyServing {
+fn service_traffic_shares(data: &Snapshot, state: &ServiceState, served: &[Served]) -> LazyServing {
     let serving = LazyServing::of(&state.spec, &state.selection, served, &state.hosts);
     let may_skip_endpoints = matches!(state.spec.policy, Policy::Steered(_))
         || served.iter().any(|endpoint| endpoint.weight == 0);

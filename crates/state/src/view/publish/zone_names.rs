@@ -58,7 +58,7 @@ pub(super) fn answers_at(
     for data in server_addresses(zone, &name) {
         add(&mut sets, zone.ttl, data);
     }
-    for record in state.derived_records().filter(|record| record.name == name) {
+    for record in state.glue_and_delegation_records().filter(|record| record.name == name) {
         add(&mut sets, record.ttl, record.data);
     }
     (!sets.is_empty()).then(|| (name, NameAnswers::of_zone(sets.into())))

@@ -69,7 +69,7 @@ impl State {
         let records = declared.chain(self.dynamic_at(zone, name));
         let state = self.data.zones.get(&zone.name);
         let members = state.into_iter().flat_map(|state| &state.member_servers);
-        let derived = state.into_iter().flat_map(|state| state.derived_records());
+        let derived = state.into_iter().flat_map(|state| state.glue_and_delegation_records());
         let derived = derived.filter(|record| record.name == *name).map(|record| record.data);
         let servers = zone.name_servers.iter().chain(members).filter(|_| *name == zone.name);
         let servers = servers.map(|server| RecordData::Ns(server.name.clone()));

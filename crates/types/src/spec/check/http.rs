@@ -165,11 +165,11 @@ impl HttpCheck {
             && self.max_header_latency.is_none()
             && !self.require_tls
             && !self.reject_tls
-            && self.min_days_after_redirects().is_none()
+            && self.final_certificate_min_days_left().is_none()
     }
 
     /// Returns `tls.min_days_left` if it applies only to the server at which the redirects end.
-    pub fn min_days_after_redirects(&self) -> Option<u16> {
+    pub fn final_certificate_min_days_left(&self) -> Option<u16> {
         self.tls.as_ref().filter(|tls| tls.leaf_only && self.follow_redirects > 0)?.min_days_left
     }
 
@@ -224,7 +224,7 @@ impl HttpCheck {
             let problem = "it contradicts require_tls; remove one of them";
             return Err(spec_error(field("reject_tls"), problem));
         }
-        if self.reuse_connection && self.min_days_after_redirects().is_some() {
+        if self.reuse_connection && self.final_certificate_min_days_left().is_some() {
             let problem = "tls.leaf_only with follow_redirects needs a handshake in every probe; \
                            remove one of these keys";
             return Err(spec_error(field("reuse_connection"), problem));

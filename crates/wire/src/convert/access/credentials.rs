@@ -13,7 +13,7 @@ use holdfast_types::{AgentId, Timestamp};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Entries, Inline, List, Millis, Raw, Required, Values, entry, keyed, message, oneof,
+    Inline, List, MapEntries, MapValues, Millis, Raw, Required, entry, keyed, message, oneof,
     oneof_message,
 };
 use crate::convert::primitive::{enumeration, from_ms, hash, ms, required};
@@ -96,15 +96,15 @@ message!(ConsoleSession => pb::ConsoleSession {
 });
 
 message!(Credentials => internal::Credentials {
-    revoked: Values,
+    revoked: MapValues,
     revision,
-    tokens: Values,
+    tokens: MapValues,
     due as due_ms: Option<Millis>,
-    api_tokens: Values,
-    certificates: Values<Arc<Inline>>,
+    api_tokens: MapValues,
+    certificates: MapValues<Arc<Inline>>,
     reusable: Option<Inline>,
-    revoked_subjects: Entries,
-    sign_outs: Entries,
+    revoked_subjects: MapEntries,
+    sign_outs: MapEntries,
 });
 
 keyed!(Revocation => String, |revocation| revocation.id().to_owned());

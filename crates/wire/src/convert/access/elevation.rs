@@ -5,7 +5,7 @@ use holdfast_state::access::elevation::{
 };
 
 use crate::convert::mapping::{
-    Inline, Millis, Nested, Raw, Required, Text, Values, keyed, message, oneof, oneof_message,
+    Inline, MapValues, Millis, Nested, Raw, Required, Text, keyed, message, oneof, oneof_message,
 };
 use crate::convert::primitive::enumeration;
 use crate::pb::internal::v1 as internal;
@@ -43,5 +43,5 @@ oneof!(AccessChange => Change {
     Unlock { reason },
 });
 
-message!(Elevations => internal::Elevations { requests: Values, lockdown: Option<Nested> });
+message!(Elevations => internal::Elevations { requests: MapValues, lockdown: Option<Nested> });
 keyed!(AccessRequest => u64, |request| request.id);

@@ -4,7 +4,7 @@ use holdfast_state::access::sealing::{Resealed, SealingChange, SealingState};
 use holdfast_types::AgentId;
 use holdfast_types::sealed::SealingKeyId;
 
-use crate::convert::mapping::{Entries, List, Raw, Text, entry, message, oneof, oneof_message};
+use crate::convert::mapping::{List, MapEntries, Raw, Text, entry, message, oneof, oneof_message};
 use crate::pb::internal::v1 as pb;
 use crate::pb::internal::v1::sealing_change::Change;
 
@@ -15,8 +15,8 @@ oneof!(SealingChange => Change {
     Reseal(objects: List) in pb::ResealedObjects,
 });
 
-message!(Resealed => pb::ResealedObject { name, texts: Entries });
+message!(Resealed => pb::ResealedObject { name, texts: MapEntries });
 entry!((String, String) => pb::ResealedText { before => after });
 
-message!(SealingState => pb::SealingState { held: Entries, key: Option<Text> });
+message!(SealingState => pb::SealingState { held: MapEntries, key: Option<Text> });
 entry!((AgentId, Vec<SealingKeyId>) => pb::HeldKeys { agent: Raw => keys: Vec<Text> });

@@ -9,7 +9,7 @@ use holdfast_state::log::event::Event;
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Entries, Inline, List, Millis, Nested, Required, Text, entry, message, oneof, oneof_message,
+    Inline, List, MapEntries, Millis, Nested, Required, Text, entry, message, oneof, oneof_message,
 };
 use crate::convert::primitive::{enumeration, from_list, list, parse};
 use crate::error::DecodeError;
@@ -48,7 +48,7 @@ message!(Retention => pb::Retention {
 message!(Pruning => pb::Pruning {
     number,
     class: Nested,
-    ranges: Entries,
+    ranges: MapEntries,
     through as through_ms: Millis,
     digest,
     archive,

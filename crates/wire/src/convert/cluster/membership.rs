@@ -8,7 +8,7 @@ use holdfast_types::AgentId;
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Entries, IndexedEntries, MapEntry, Millis, Nested, Raw, Required, entry, message,
+    IndexedMapEntries, MapEntries, MapEntry, Millis, Nested, Raw, Required, entry, message,
 };
 use crate::error::DecodeError;
 use crate::pb::internal::v1 as internal;
@@ -84,13 +84,13 @@ impl Convert for MembershipChange {
 }
 
 message!(Membership => internal::Membership {
-    members: IndexedEntries,
+    members: IndexedMapEntries,
     voters: Vec<Raw>,
     joint,
     retired: Vec<Raw>,
     retired_through,
     requested: Option<Nested>,
-    former: Entries,
+    former: MapEntries,
     had_three_regions,
 });
 

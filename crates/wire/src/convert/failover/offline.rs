@@ -9,7 +9,7 @@ use holdfast_state::failover::offline_override::{
 use holdfast_types::{DnsName, ServiceId};
 
 use crate::convert::mapping::{
-    Entries, List, Millis, Nested, Oneof, Raw, Required, Text, entry, message, oneof,
+    List, MapEntries, Millis, Nested, Oneof, Raw, Required, Text, entry, message, oneof,
 };
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -53,11 +53,11 @@ message!(SpoolReplay => internal::ReplaySpool {
     origin,
     events: List,
     standing: List,
-    serials: Entries,
+    serials: MapEntries,
 });
 entry!((DnsName, u32) => internal::OfflineSerial { apex: Text => serial });
 
-message!(OfflineMarks => internal::OfflineMarks { spools: Arc<Entries>, services: Entries });
+message!(OfflineMarks => internal::OfflineMarks { spools: Arc<MapEntries>, services: MapEntries });
 entry!((u64, SpoolMark) => internal::SpoolMark { origin => { sequence, index } });
 
 entry!((ServiceId, OfflineMark) => internal::OfflineMark {

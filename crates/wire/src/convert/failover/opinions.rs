@@ -5,7 +5,7 @@ use holdfast_state::{ObserverPanel, OpinionHistory, OpinionKey, OpinionStep};
 use holdfast_types::{AgentId, RegionName, Timestamp};
 
 use crate::convert::Convert;
-use crate::convert::mapping::{Entries, List, Raw, Text, entry, message};
+use crate::convert::mapping::{List, MapEntries, Raw, Text, entry, message};
 use crate::convert::primitive::{enumerated, optional, parse};
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -51,7 +51,7 @@ impl Convert for OpinionStep {
     }
 }
 
-message!(ObserverPanel => pb::ObserverPanel { observers: Entries, voters as voter_ids: Vec<Raw> });
+message!(ObserverPanel => pb::ObserverPanel { observers: MapEntries, voters as voter_ids: Vec<Raw> });
 entry!((AgentId, RegionName) => pb::PanelObserver { agent_id: Raw => region: Text });
 
 #[cfg(test)]

@@ -13,13 +13,13 @@ use crate::error::DecodeError;
 pub(crate) struct List<C = Inline>(PhantomData<C>);
 
 /// A map or a list of pairs, sent as messages that have an [`entry!`]. Errors omit the outer field.
-pub(crate) enum Entries {}
+pub(crate) enum MapEntries {}
 
-/// Like [`Entries`], but errors include the outer field and the index.
-pub(crate) enum IndexedEntries {}
+/// Like [`MapEntries`], but errors include the outer field and the index.
+pub(crate) enum IndexedMapEntries {}
 
 /// A map that is sent as a [`List`] of its values, which contain their keys; see [`keyed!`].
-pub(crate) struct Values<C = Inline>(PhantomData<C>);
+pub(crate) struct MapValues<C = Inline>(PhantomData<C>);
 
 /// A message that carries a key and its value.
 pub(crate) trait MapEntry<K, V> {
@@ -58,7 +58,7 @@ sequences!(Vec<T>, VecDeque<T>, Box<[T]>, BTreeSet<T> where T: Ord);
 
 macro_rules! maps {
     ($($map:ty),+) => {$(
-        impl<K: Ord + Clone, V: Clone, P: MapEntry<K, V>> Codec<$map, Vec<P>> for Entries {
+        impl<K: Ord + Clone, V: Clone, P: MapEntry<K, V>> Codec<$map, Vec<P>> for MapEntries {
             fn encode(map: &$map) -> Vec<P> {
                 map.iter().map(|(key, value)| P::from_pair(key, value)).collect()
             }
@@ -67,9 +67,9 @@ macro_rules! maps {
             }
         }
 
-        impl<K: Ord + Clone, V: Clone, P: MapEntry<K, V>> Codec<$map, Vec<P>> for IndexedEntries {
+        impl<K: Ord + Clone, V: Clone, P: MapEntry<K, V>> Codec<$map, Vec<P>> for IndexedMapEntries {
             fn encode(map: &$map) -> Vec<P> {
-                Entries::encode(map)
+                MapEntries::encode(map)
             }
             fn decode(field: &str, protos: Vec<P>) -> Result<$map, DecodeError> {
                 each(field, protos, P::into_pair)
@@ -77,7 +77,7 @@ macro_rules! maps {
         }
 
         impl<C: Codec<V, P>, K: Ord + Clone, V: Clone + HasMapKey<K>, P> Codec<$map, Vec<P>>
-            for Values<C>
+            for MapValues<C>
         {
             fn encode(map: &$map) -> Vec<P> {
                 map.values().map(C::encode).collect()
@@ -94,7 +94,7 @@ macro_rules! maps {
 
 maps!(BTreeMap<K, V>, SharedMap<K, V>);
 
-impl<K, V, P: MapEntry<K, V>> Codec<Vec<(K, V)>, Vec<P>> for Entries {
+impl<K, V, P: MapEntry<K, V>> Codec<Vec<(K, V)>, Vec<P>> for MapEntries {
     fn encode(pairs: &Vec<(K, V)>) -> Vec<P> {
         pairs.iter().map(|(key, value)| P::from_pair(key, value)).collect()
     }

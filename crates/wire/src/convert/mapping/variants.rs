@@ -16,7 +16,7 @@ use super::Codec;
 use crate::error::DecodeError;
 
 /// A generated `oneof` type that carries the enum `T`.
-pub(crate) trait Variants<T> {
+pub(crate) trait OneofConversion<T> {
     fn from_variant(value: &T) -> Self;
     fn into_variant(self) -> Result<T, DecodeError>;
 }
@@ -24,7 +24,7 @@ pub(crate) trait Variants<T> {
 /// A `oneof` that must be set. Errors within a case omit the name of the `oneof`.
 pub(crate) enum Oneof {}
 
-impl<T, P: Variants<T>> Codec<T, Option<P>> for Oneof {
+impl<T, P: OneofConversion<T>> Codec<T, Option<P>> for Oneof {
     fn encode(value: &T) -> Option<P> {
         Some(P::from_variant(value))
     }
@@ -84,7 +84,7 @@ macro_rules! variant {
     };
 }
 
-/// Implements [`Variants`]. The module's documentation has the syntax.
+/// Implements [`OneofConversion`]. The module's documentation has the syntax.
 macro_rules! oneof {
     ($core:ident => $proto:ty {
         $(
@@ -92,7 +92,7 @@ macro_rules! oneof {
             $(as $case:ident)? $(in $($message:ident)::+)? $(within $prefix:literal)?
         ),+ $(,)?
     } $(encode { $($encode:tt)+ } decode { $($decode:tt)+ })?) => {
-        impl $crate::convert::mapping::Variants<$core> for $proto {
+        impl $crate::convert::mapping::OneofConversion<$core> for $proto {
             fn from_variant(value: &$core) -> Self {
                 use $crate::convert::mapping::{fields, variant};
                 match value {
@@ -130,13 +130,13 @@ macro_rules! oneof_message {
             type Proto = $package::$proto;
 
             fn to_proto(&self) -> Self::Proto {
-                let $field = Some($crate::convert::mapping::Variants::from_variant(self));
+                let $field = Some($crate::convert::mapping::OneofConversion::from_variant(self));
                 $package::$proto { $field }
             }
 
             fn from_proto(proto: Self::Proto) -> Result<Self, $crate::error::DecodeError> {
                 let case = proto.$field.ok_or_else(|| $crate::error::DecodeError::missing($name))?;
-                $crate::convert::mapping::Variants::into_variant(case)
+                $crate::convert::mapping::OneofConversion::into_variant(case)
             }
         }
     };
@@ -145,11 +145,11 @@ macro_rules! oneof_message {
             type Proto = $proto;
 
             fn to_proto(&self) -> Self::Proto {
-                $crate::convert::mapping::Variants::from_variant(self)
+                $crate::convert::mapping::OneofConversion::from_variant(self)
             }
 
             fn from_proto(proto: Self::Proto) -> Result<Self, $crate::error::DecodeError> {
-                $crate::convert::mapping::Variants::into_variant(proto)
+                $crate::convert::mapping::OneofConversion::into_variant(proto)
             }
         }
     };

@@ -9,7 +9,7 @@ use holdfast_ops::alert::{
 use holdfast_types::Timestamp;
 
 use crate::convert::Convert;
-use crate::convert::mapping::{Codec, Entries, List, Millis, Nested, Raw, entry, message};
+use crate::convert::mapping::{Codec, List, MapEntries, Millis, Nested, Raw, entry, message};
 use crate::convert::primitive::{
     enumeration, from_ms, ms, optional, parse, parse_each, required, texts,
 };
@@ -93,7 +93,7 @@ pub(crate) fn from_alert(proto: pb::Alert) -> Result<(AlertKey, Arc<Alert>), Dec
 message!(Acknowledgement => pb::Acknowledgement { by, at as at_ms: Millis, comment });
 
 message!(OutsideReport => pb::OutsideReport {
-    annotations: Entries,
+    annotations: MapEntries,
     source,
     began as began_ms: Millis,
     until as until_ms: Millis,

@@ -13,7 +13,7 @@ use holdfast_types::{ResourceName, ServiceId, Timestamp};
 use super::alert::{SeverityName, severity};
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Millis, Nested, OrDefault, OrEmpty, Raw, Text, message, oneof, oneof_message,
+    EmptyIfNone, Millis, Nested, OmitIfDefault, Raw, Text, message, oneof, oneof_message,
 };
 use crate::convert::primitive::{
     enumerated, enumeration, from_list, list, parse, parse_each, parse_option,
@@ -160,11 +160,11 @@ message!(NewIncident => internal::OpenIncident {
 
 message!(NewNote => pb::NewNote {
     text,
-    status: OrEmpty<Nested>,
-    severity: OrEmpty<SeverityName>,
+    status: EmptyIfNone<Nested>,
+    severity: EmptyIfNone<SeverityName>,
     title,
     public as is_public,
-    cause: OrEmpty<Nested>,
+    cause: EmptyIfNone<Nested>,
 });
 
 oneof_message!(IncidentChange => pb::IncidentChange { change });
@@ -174,7 +174,7 @@ oneof!(IncidentChange => Change {
     Assign { role, person } in pb::IncidentRole,
     FollowUp { text, owner, due as due_ms: Option<Millis> } in pb::NewFollowUp,
     Finish { follow_up },
-    Review { status: OrEmpty<Nested>, owner } in pb::ReviewPostmortem within "review",
+    Review { status: EmptyIfNone<Nested>, owner } in pb::ReviewPostmortem within "review",
 });
 
 /// The message of a change outside the cluster, with its id.
@@ -227,12 +227,12 @@ message!(ChangeDetails => pb::ChangeDetails { region, ticket, reason, rollback }
 oneof_message!(ChangeReport => internal::ReportChange { report });
 oneof!(ChangeReport => Report {
     Begin {
-        service: OrEmpty<Text>,
+        service: EmptyIfNone<Text>,
         author,
         text,
         link,
         key,
-        details: OrDefault,
+        details: OmitIfDefault,
     } in internal::BeginChange,
     End { change: Raw },
     RollBack { change: Raw },

@@ -12,7 +12,7 @@ use holdfast_types::{AgentId, EndpointName, ResourceName, ServiceId};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Entries, Inline, Millis, Nested, Text, Values, entry, keyed, message,
+    Inline, MapEntries, MapValues, Millis, Nested, Text, entry, keyed, message,
 };
 use crate::convert::primitive::{
     enumerated, enumeration, from_list, from_ms, list, ms, optional, parse, parse_each, required,
@@ -142,9 +142,9 @@ impl Convert for DrillChange {
 }
 
 message!(Drills => internal::Drills {
-    runs: Values<Arc<Inline>>,
-    passed: Entries,
-    standings: Entries,
+    runs: MapValues<Arc<Inline>>,
+    passed: MapEntries,
+    standings: MapEntries,
     due as due_ms: Option<Millis>,
     starter: Option<Nested>,
 });

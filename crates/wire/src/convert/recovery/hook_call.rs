@@ -11,7 +11,7 @@ use holdfast_types::{AgentId, EndpointName, Epoch, ServiceId, Timestamp};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Inline, List, Millis, Narrow, Nested, Raw, Required, Text, Values, keyed, message,
+    Inline, List, MapValues, Millis, Narrow, Nested, Raw, Required, Text, keyed, message,
 };
 use crate::convert::primitive::{enumeration, from_ms, ms, parse, parse_option, required};
 use crate::error::DecodeError;
@@ -140,7 +140,7 @@ message!(EndedCall => pb::EndedCall {
     result: Required,
 });
 
-message!(HookCalls => pb::HookCalls { last: Raw, open: Values<Arc<Inline>>, tests: Arc<List> });
+message!(HookCalls => pb::HookCalls { last: Raw, open: MapValues<Arc<Inline>>, tests: Arc<List> });
 keyed!(Arc<Call> => CallId, |call| call.id);
 
 message!(HookTest => pb::TestHook {

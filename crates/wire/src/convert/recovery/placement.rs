@@ -8,7 +8,8 @@ use holdfast_types::id::PoolName;
 use holdfast_types::sparse::Sparse;
 
 use crate::convert::mapping::{
-    Entries, Inline, Millis, Narrow, Nested, Required, Text, entry, message, oneof, oneof_message,
+    Inline, MapEntries, Millis, Narrow, Nested, Required, Text, entry, message, oneof,
+    oneof_message,
 };
 use crate::pb::internal::v1 as internal;
 use crate::pb::v1 as pb;
@@ -51,7 +52,7 @@ message!(Guidance => internal::Guidance {
     last_move: Option<Box<Nested>>,
     evacuated_home: Option<Box<Text>>,
     ttl_lowered_by,
-    capacities: Sparse<Entries>,
+    capacities: Sparse<MapEntries>,
 });
 
 entry!((PoolName, Headroom) => internal::ReportedCapacity {

@@ -12,7 +12,7 @@ use holdfast_types::{AgentId, DnsName, RegionName, ServiceId};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    IndexedEntries, Millis, Nested, Raw, Required, Same, Text, Values, entry, keyed, message,
+    IndexedMapEntries, MapValues, Millis, Nested, Raw, Required, Same, Text, entry, keyed, message,
     oneof, oneof_message,
 };
 use crate::convert::primitive::{enumeration, parse};
@@ -106,18 +106,18 @@ message!(ZoneRelease => pb::ZoneRelease {
 });
 
 message!(Ownership => pb::Ownership {
-    releases: Values,
-    groups: Arc<Values>,
+    releases: MapValues,
+    groups: Arc<MapValues>,
     last_group,
-    voters: IndexedEntries,
-    owners: Arc<IndexedEntries>,
-    declined: IndexedEntries,
+    voters: IndexedMapEntries,
+    owners: Arc<IndexedMapEntries>,
+    declined: IndexedMapEntries,
     lead,
-    carried_pauses: IndexedEntries,
+    carried_pauses: IndexedMapEntries,
 });
 
 message!(RegionGroup => pb::RegisteredGroup {
-    first_voters: IndexedEntries,
+    first_voters: IndexedMapEntries,
     id: Raw,
     region: Text,
     founders: Vec<Raw>,

@@ -5,7 +5,7 @@ use holdfast_types::zone::presentation::{escaped, unescaped};
 
 use crate::convert::Convert;
 use crate::convert::mapping::{
-    Codec, Entries, Narrow, Nested, Raw, Same, Text, entry, message, oneof, oneof_message,
+    Codec, MapEntries, Narrow, Nested, Raw, Same, Text, entry, message, oneof, oneof_message,
 };
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -56,10 +56,10 @@ impl Convert for SvcParams {
     type Proto = Vec<pb::SvcParam>;
 
     fn to_proto(&self) -> Self::Proto {
-        Entries::encode(&self.0)
+        MapEntries::encode(&self.0)
     }
 
     fn from_proto(proto: Self::Proto) -> Result<Self, DecodeError> {
-        Entries::decode("", proto).map(Self)
+        MapEntries::decode("", proto).map(Self)
     }
 }

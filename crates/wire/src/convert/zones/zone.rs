@@ -3,7 +3,9 @@
 use holdfast_types::spec::{NameServer, Record, Soa, Zone};
 
 use crate::convert::Convert;
-use crate::convert::mapping::{Codec, List, Millis, Nested, OrDefault, Required, Text, message};
+use crate::convert::mapping::{
+    Codec, List, Millis, Nested, OmitIfDefault, Required, Text, message,
+};
 use crate::convert::primitive::list;
 use crate::error::DecodeError;
 use crate::pb::v1 as pb;
@@ -13,18 +15,18 @@ message!(Zone => pb::Zone {
     soa: Required,
     name_servers: List,
     ttl as ttl_ms: Millis,
-    records: Records,
+    records: ZoneRecordsCodec,
     client_subnet,
-    transfer: OrDefault,
+    transfer: OmitIfDefault,
     updates: List,
     dnssec: Option<Nested>,
     primaries: Option<Nested>,
 });
 
 /// Codec for the records of a zone.
-enum Records {}
+enum ZoneRecordsCodec {}
 
-impl Codec<Vec<Record>, Vec<pb::Record>> for Records {
+impl Codec<Vec<Record>, Vec<pb::Record>> for ZoneRecordsCodec {
     fn encode(records: &Vec<Record>) -> Vec<pb::Record> {
         list(records)
     }

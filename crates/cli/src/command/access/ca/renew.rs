@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 
 use holdfast_types::{Timestamp, pem};
-use holdfast_wire::ca::{Authority, CaError, CertificateRole, Subject, Terms};
+use holdfast_wire::ca::{Authority, CaError, CertificateRole, CertificateTerms, Subject};
 use holdfast_wire::tls::CertificateFacts;
 use serde_json::{Value, json};
 
@@ -110,9 +110,12 @@ impl<'a> Renewer<'a> {
         let temporary = match subject.role {
             CertificateRole::Workload if self.auto_renew => false,
             CertificateRole::Workload if self.days.is_some() => true,
-            _ => Terms::of(&old.facts).temporary,
+            _ => CertificateTerms::of(&old.facts).temporary,
         };
-        let terms = Terms { temporary, ..Terms::days(days).map_err(failed)? };
+        let terms = CertificateTerms {
+            temporary,
+            ..CertificateTerms::valid_for_days(days).map_err(failed)?
+        };
         let has_key = old.file.with_extension("key").exists();
         let (cert_pem, key_pem) = if self.new_key.unwrap_or(has_key || is_revoked) {
             let issued = self.authority.issue_with_terms(&subject, now, terms).map_err(failed)?;

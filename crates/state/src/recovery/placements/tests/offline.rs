@@ -197,7 +197,7 @@ fn secondaries_are_resynchronized_when_a_spool_is_lost() {
     let mut shop = shop_with_secondaries();
     let (before, _) = serial_and_resyncs(&mut shop);
     let mut lost = spool(1, &[&sign(&mut shop, None)], false);
-    lost.events[0].deed = Deed::spool_lost("it is damaged".into());
+    lost.events[0].deed = Deed::offline_data_loss("it is damaged".into());
     replay(&mut shop, lost);
     let (serial, resyncs) = serial_and_resyncs(&mut shop);
     assert!(serial > before + 8192, "{serial}");
