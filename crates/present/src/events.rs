@@ -26,7 +26,7 @@ use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::wording::reworded;
 use pb::event::Event;
 
-use self::alert_keys::describe_group;
+use self::alert_keys::describe_alert_group;
 use crate::humanize;
 use crate::sanitize::shown;
 
@@ -301,13 +301,14 @@ fn detail(event: &Event, record: &pb::AuditRecord) -> String {
         Event::AlertEnded(e) => e.key.clone(),
         Event::AlertAcknowledged(e) => acknowledged(e),
         Event::NotificationDelivered(e) => {
-            format!("to {} about {}", e.receiver, describe_group(&e.group))
+            format!("to {} about {}", e.receiver, describe_alert_group(&e.group))
         }
-        Event::NotificationRefused(e) => {
-            with_reason(format!("by {} about {}", e.receiver, describe_group(&e.group)), &e.reason)
-        }
+        Event::NotificationRefused(e) => with_reason(
+            format!("by {} about {}", e.receiver, describe_alert_group(&e.group)),
+            &e.reason,
+        ),
         Event::NotificationDropped(e) => {
-            format!("to {} about {}: the queue is full", e.receiver, describe_group(&e.group))
+            format!("to {} about {}: the queue is full", e.receiver, describe_alert_group(&e.group))
         }
         Event::IncidentChanged(e) => format!("{}: {}", e.incident, reworded(&e.change)),
         Event::OutsideChangeBegan(e) => with_link(format!("{}: {}", e.author, e.text), &e.link),

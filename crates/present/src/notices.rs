@@ -164,14 +164,18 @@ pub fn age_in_words(seen: &pb::GetClusterResponse) -> String {
 pub fn describe_window_state(window: &Window, now: Timestamp) -> String {
     let current = window.intervals(now, Timestamp(now.0.saturating_add(1)));
     match (current.first(), window.next_after(now)) {
-        (Some(current), _) => describe_period_state(None, current.until, now),
-        (None, Some(next)) => describe_period_state(Some(next.from), next.until, now),
+        (Some(current), _) => describe_active_or_scheduled_period(None, current.until, now),
+        (None, Some(next)) => describe_active_or_scheduled_period(Some(next.from), next.until, now),
         (None, None) => "ended".to_owned(),
     }
 }
 
 /// Describes a period that has not ended, such as that of a silence.
-pub fn describe_period_state(from: Option<Timestamp>, until: Timestamp, now: Timestamp) -> String {
+pub fn describe_active_or_scheduled_period(
+    from: Option<Timestamp>,
+    until: Timestamp,
+    now: Timestamp,
+) -> String {
     let until = humanize::format_to_minute(until, now);
     match from.filter(|from| *from > now) {
         Some(from) => {

@@ -1,6 +1,6 @@
 //! Manual failovers, failbacks and drains.
 //!
-//! The agent decides them in one `MoveTraffic` call, which a [`Description`] puts into words.
+//! The agent decides them in one `MoveTraffic` call, which a [`TrafficChangeDescription`] puts into words.
 //!
 //! [`Change`], [`execute`] and their helpers are only the fallback for clusters below version 19,
 //! where the client plans several writes and sends them one by one:
@@ -22,7 +22,7 @@ mod situation;
 pub use change::{
     Change, FAILOVER_REASON, Goal, RETURN_PIN, Step, drain, failback, failover, undrain,
 };
-pub use description::{Description, NEEDS_UPGRADE};
+pub use description::{NEEDS_UPGRADE, TrafficChangeDescription};
 pub use execute::{Incomplete, Options, Transport, execute, further_steps, has_switched};
 pub use holdfast_failover::overrides::is_failover_reason;
 pub use outcome::{predict, verify};

@@ -28,7 +28,7 @@ impl<'a> WindowCoverage<'a> {
     }
 
     /// Returns `true` if a drain may leave the writer in place, because there is no switchover hook.
-    pub fn may_keep_writer(&self) -> bool {
+    pub fn drain_may_leave_writer_in_place(&self) -> bool {
         self.service.is_exclusive() && self.service.switchover().is_none()
     }
 }

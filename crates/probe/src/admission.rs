@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits};
 use crate::congestion::Congestion;
-use crate::pacer::{Pacer, Pacing, Turn};
+use crate::pacer::{Pacer, Pacing, StartPermit};
 
 /// Rounds that start at once at one host.
 pub(crate) const HOST_BURST: usize = 16;
@@ -23,7 +23,7 @@ pub(crate) const AGENT_BURST: usize = 512;
 const MANY_NAMESPACES: usize = 1024;
 
 /// Returns how many slots one namespace may use of a limit that it shares with others.
-pub(crate) fn namespace_share(size: usize) -> usize {
+pub(crate) fn max_slots_per_namespace(size: usize) -> usize {
     size - size / 4
 }
 
@@ -41,7 +41,7 @@ impl Tenant {
 
 /// The pacer and the limit of one host, or of one scheduler.
 #[derive(Debug)]
-pub(crate) struct Scope {
+pub(crate) struct AdmissionScope {
     name: ProbeLimit,
     pacer: Pacer,
     pub(crate) congestion: Congestion,
@@ -52,7 +52,7 @@ pub(crate) struct Scope {
     shares: Mutex<BTreeMap<Tenant, Arc<ConcurrencyLimit>>>,
 }
 
-impl Scope {
+impl AdmissionScope {
     pub(crate) fn new(name: ProbeLimit, size: usize, burst: usize) -> Self {
         Self {
             name,
@@ -70,7 +70,7 @@ impl Scope {
     }
 
     /// Waits for a turn, as [`Pacer::wait`].
-    pub(crate) async fn turn(&self, pacing: Pacing, due: Instant) -> Option<Turn<'_>> {
+    pub(crate) async fn turn(&self, pacing: Pacing, due: Instant) -> Option<StartPermit<'_>> {
         self.pacer.wait(self.targets.load(Ordering::Relaxed), pacing, due).await
     }
 
@@ -83,22 +83,22 @@ impl Scope {
         if shares.len().is_multiple_of(MANY_NAMESPACES) && !shares.contains_key(&tenant) {
             shares.retain(|_, share| Arc::strong_count(share) > 1);
         }
-        let new = || Arc::new(ConcurrencyLimit::new(namespace_share(self.limit.size())));
+        let new = || Arc::new(ConcurrencyLimit::new(max_slots_per_namespace(self.limit.size())));
         Some(shares.entry(tenant).or_insert_with(new).clone())
     }
 }
 
 /// Counts a target at its host until it is dropped.
 #[derive(Debug)]
-pub(crate) struct HostTargetCountGuard(Arc<Scope>);
+pub(crate) struct HostTargetCountGuard(Arc<AdmissionScope>);
 
 impl HostTargetCountGuard {
-    pub(crate) fn new(host: Arc<Scope>) -> Self {
+    pub(crate) fn new(host: Arc<AdmissionScope>) -> Self {
         host.targets.fetch_add(1, Ordering::Relaxed);
         Self(host)
     }
 
-    pub(crate) fn scope(&self) -> Arc<Scope> {
+    pub(crate) fn scope(&self) -> Arc<AdmissionScope> {
         self.0.clone()
     }
 }
@@ -111,16 +111,16 @@ impl Drop for HostTargetCountGuard {
 
 /// The limits that apply to the probes of one round.
 #[derive(Debug)]
-pub(crate) struct Limits<'a> {
+pub(crate) struct AdmissionLimits<'a> {
     /// The host and the scheduler, each with the share of the target's namespace.
-    scopes: [(&'a Scope, Option<Arc<ConcurrencyLimit>>); 2],
+    scopes: [(&'a AdmissionScope, Option<Arc<ConcurrencyLimit>>); 2],
     sockets: &'a ConcurrencyLimit,
     sockets_per_probe: u32,
 }
 
-impl<'a> Limits<'a> {
+impl<'a> AdmissionLimits<'a> {
     pub(crate) fn new(
-        scopes: [&'a Scope; 2],
+        scopes: [&'a AdmissionScope; 2],
         tenant: Tenant,
         sockets: &'a ConcurrencyLimit,
         sockets_per_probe: u32,
@@ -175,10 +175,11 @@ mod tests {
 
     #[test]
     fn a_namespace_leaves_a_quarter_of_the_slots_to_the_others() {
-        let host = Scope::new(ProbeLimit::PerHost, 16, HOST_BURST);
-        let agent = Scope::new(ProbeLimit::MaxConcurrency, 64, AGENT_BURST);
+        let host = AdmissionScope::new(ProbeLimit::PerHost, 16, HOST_BURST);
+        let agent = AdmissionScope::new(ProbeLimit::MaxConcurrency, 64, AGENT_BURST);
         let sockets = ConcurrencyLimit::new(64);
-        let limits = |namespace| Limits::new([&host, &agent], Tenant::of(namespace), &sockets, 1);
+        let limits =
+            |namespace| AdmissionLimits::new([&host, &agent], Tenant::of(namespace), &sockets, 1);
         let healthy = limits("healthy");
         let dark = limits("dark");
         let hanging = Vec::from_iter(std::iter::from_fn(|| dark.try_acquire(Lane::Quick).ok()));

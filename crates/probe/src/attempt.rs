@@ -18,13 +18,13 @@ use holdfast_types::seam::Clock;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::admission::{Limits, Scope, Tenant};
-use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_for_interval};
+use crate::admission::{AdmissionLimits, AdmissionScope, Tenant};
+use crate::concurrency_limit::{ConcurrencyLimit, Lane, Permits, queue_index_for_interval};
 use crate::cpu_starvation::Pace;
 use crate::descriptors::sockets_per_probe;
 use crate::drill_fault::RoundFault;
 use crate::metrics::Meters;
-use crate::pacer::{Pacing, run_during_turn};
+use crate::pacer::{Pacing, run_with_start_permit};
 use crate::probe_queue::SlotId;
 use crate::prober::{ProbeSpec, Prober};
 use crate::scheduler::{ConfirmHandle, at};
@@ -71,7 +71,7 @@ pub(crate) struct AttemptContext {
     pub(crate) prober: Arc<dyn Prober>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) sentinels: Arc<dyn Sentinels>,
-    pub(crate) agent: Scope,
+    pub(crate) agent: AdmissionScope,
     pub(crate) sockets: Arc<ConcurrencyLimit>,
     /// Takes the rounds that still wait when their target's result expires, each at most once.
     pub(crate) expired: mpsc::UnboundedSender<(SlotId, ProbeLimit)>,
@@ -95,7 +95,7 @@ pub(crate) struct Attempt {
     pub(crate) lane: Lane,
     /// True if the target's last probe failed.
     pub(crate) is_failing: bool,
-    pub(crate) host: Arc<Scope>,
+    pub(crate) host: Arc<AdmissionScope>,
     /// Gone once the target is removed.
     pub(crate) declared: Weak<()>,
     pub(crate) means: Arc<AttemptContext>,
@@ -113,20 +113,20 @@ impl Attempt {
         let at_host = self.host.turn(self.pacing, self.due).await;
         let at_agent = self.means.agent.turn(self.pacing, self.due).await;
         let round = pin!(self.run_within_limits());
-        let round = pin!(run_during_turn(at_agent, round));
-        run_during_turn(at_host, round).await
+        let round = pin!(run_with_start_permit(at_agent, round));
+        run_with_start_permit(at_host, round).await
     }
 
     async fn run_within_limits(&self) -> Done {
         let sockets = sockets_per_probe(self.spec.endpoint.probed().0);
         let scopes = [&*self.host, &self.means.agent];
-        let limits = Limits::new(scopes, self.tenant, &self.means.sockets, sockets);
+        let limits = AdmissionLimits::new(scopes, self.tenant, &self.means.sockets, sockets);
         let (permits, full) = match limits.try_acquire(self.lane) {
             Ok(permits) => (permits, None),
             Err(full) => (Box::pin(self.wait_for_slots(&limits, full)).await, Some(full)),
         };
         let start = self.start();
-        if full.is_some() && self.is_removed() {
+        if full.is_some() && self.is_target_removed() {
             return self.build_result(Vec::new(), start.at);
         }
         let lateness = start.at - self.due;
@@ -136,9 +136,13 @@ impl Attempt {
     }
 
     /// Keeps its position in the queue however long it takes, so every target gets its turn.
-    async fn wait_for_slots<'a>(&self, limits: &'a Limits<'_>, full: ProbeLimit) -> Permits<'a> {
+    async fn wait_for_slots<'a>(
+        &self,
+        limits: &'a AdmissionLimits<'_>,
+        full: ProbeLimit,
+    ) -> Permits<'a> {
         let mut acquired =
-            pin!(limits.acquire(self.lane, queue_for_interval(self.spec.check.interval)));
+            pin!(limits.acquire(self.lane, queue_index_for_interval(self.spec.check.interval)));
         if let Ok(permits) = timeout_at(self.expires, &mut acquired).await {
             return permits;
         }
@@ -147,7 +151,12 @@ impl Attempt {
         acquired.await
     }
 
-    async fn round<'a>(&self, first: Start, permits: Permits<'a>, limits: &'a Limits<'_>) -> Done {
+    async fn round<'a>(
+        &self,
+        first: Start,
+        permits: Permits<'a>,
+        limits: &'a AdmissionLimits<'_>,
+    ) -> Done {
         let mut round = ProbeRound::new(self.plan);
         let mut open = vec![Box::pin(self.probe((0, self.plan.timeout), first, permits))];
         let mut last_start = first.at;
@@ -178,7 +187,7 @@ impl Attempt {
                     }
                 }
                 () = at(joins) => {
-                    let is_wanted = !self.is_removed() && !self.should_back_off();
+                    let is_wanted = !self.is_target_removed() && !self.should_back_off();
                     let Some(permits) = limits.try_acquire_spare().filter(|_| is_wanted) else {
                         round.skip();
                         continue;
@@ -211,7 +220,7 @@ impl Attempt {
             && (self.host.congestion.is_congested() || self.means.agent.congestion.is_congested())
     }
 
-    fn is_removed(&self) -> bool {
+    fn is_target_removed(&self) -> bool {
         self.declared.strong_count() == 0
     }
 

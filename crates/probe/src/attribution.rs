@@ -9,7 +9,7 @@
 //! | [`misconfigured`], [`limit_exceeded_error`], [`dependency_failed`] | abstention |
 //! | this host: [`abstained`], [`Spent::fault`] | abstention |
 //!
-//! An abstention must not hide evidence: see [`combine_conditions`] and [`needs_connection_test`].
+//! An abstention must not hide evidence: see [`first_failure_or_abstention`] and [`needs_connection_test`].
 
 use std::time::Duration;
 
@@ -114,7 +114,7 @@ pub(crate) fn abstain_on_rejected_certificate(
 }
 
 /// Combines conditions that must all hold: the first failure, or else the first abstention.
-pub(crate) fn combine_conditions(first: Step, second: Step) -> Step {
+pub(crate) fn first_failure_or_abstention(first: Step, second: Step) -> Step {
     match (first, second) {
         (Ok(()), second) | (Err(Stop::Abstain(_)), second @ Err(Stop::Fail(_))) => second,
         (first, _) => first,

@@ -38,7 +38,7 @@ const QUEUE_BOUNDS: [Duration; 2] = [Duration::from_secs(5), Duration::from_secs
 pub(crate) const QUEUES: usize = QUEUE_BOUNDS.len() + 1;
 
 /// Returns the queue in which the probes of a check with this interval wait.
-pub(crate) fn queue_for_interval(interval: Duration) -> usize {
+pub(crate) fn queue_index_for_interval(interval: Duration) -> usize {
     QUEUE_BOUNDS.partition_point(|bound| *bound <= interval)
 }
 

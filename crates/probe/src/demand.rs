@@ -9,8 +9,8 @@ use std::time::Duration;
 use holdfast_failover::recovery_time::{ProbeDelay, ProbeLimit};
 use holdfast_types::spec::{Address, Check, CheckKind, Service};
 
-use crate::admission::{AGENT_BURST, HOST_BURST, Tenant, namespace_share};
-use crate::concurrency_limit::{Lane, QUEUES, queue_for_interval};
+use crate::admission::{AGENT_BURST, HOST_BURST, Tenant, max_slots_per_namespace};
+use crate::concurrency_limit::{Lane, QUEUES, queue_index_for_interval};
 use crate::descriptors::{Descriptors, sockets_per_probe};
 use crate::pacer::Pacing;
 use crate::scheduler::SchedulerConfig;
@@ -42,14 +42,14 @@ struct ProbeLoad {
 impl ProbeLoad {
     fn add(&mut self, tenant: Tenant, check: &Check, slots: usize) {
         self.slots += slots;
-        self.uses_queue[queue_for_interval(check.interval)] = true;
+        self.uses_queue[queue_index_for_interval(check.interval)] = true;
         self.longest_timeout = self.longest_timeout.max(check.timeout);
         self.is_shared |= *self.first_tenant.get_or_insert(tenant) != tenant;
     }
 
     /// Returns how often the slots turn over before a waiting probe starts; 0 if none waits.
     fn slot_cycles_before_start(&self, size: usize, taken: usize) -> u32 {
-        let size = if self.is_shared { namespace_share(size) } else { size };
+        let size = if self.is_shared { max_slots_per_namespace(size) } else { size };
         let usable = Lane::Slow.slot_quota(size).saturating_sub(taken).max(1);
         if self.slots * MAX_PROBES_PER_ROUND <= usable {
             return 0;
@@ -84,21 +84,25 @@ impl ProbeDemand {
 
     /// Assumes this limit of open files instead of the process's.
     #[must_use]
-    pub fn with_open_files(self, limit: usize) -> Self {
+    pub fn with_open_file_limit(self, limit: usize) -> Self {
         Self { descriptors: Descriptors(limit), ..self }
     }
 
     /// Returns the longest delay of a round of any check that decides a service's health.
     pub fn delay(&self, service: &Service) -> ProbeDelay {
         let required = targets(service).filter(|(check, _)| check.is_required());
-        let delays = required.map(|(check, address)| self.target_delay(check, &address));
+        let delays = required.map(|(check, address)| self.estimate_probe_delay(check, &address));
         delays.max_by_key(|delay| delay.per_round).unwrap_or_default()
     }
 
-    fn target_delay(&self, check: &Check, address: &Address) -> ProbeDelay {
+    fn estimate_probe_delay(&self, check: &Check, address: &Address) -> ProbeDelay {
         let host = self.hosts.get(address).copied().unwrap_or_default();
         let is_paced = host.slots > HOST_BURST || self.targets.slots > AGENT_BURST;
-        let pacing = if is_paced { Pacing::regular(check.interval).period } else { Duration::ZERO };
+        let pacing = if is_paced {
+            Pacing::for_regular_round(check.interval).period
+        } else {
+            Duration::ZERO
+        };
 
         let kept = self.kept_connections.min(self.descriptors.spares());
         let of_host = host.slot_cycles_before_start(self.config.per_host, 0);

@@ -43,7 +43,7 @@ impl TargetState {
     }
 
     /// Returns `true` until the first probes have given a result or a reason for having none.
-    fn is_pending(&self) -> bool {
+    fn awaits_first_result(&self) -> bool {
         self.opinion.state == ObserverState::Unknown && self.reason().is_none()
     }
 
@@ -161,7 +161,8 @@ impl Digest {
     /// A pending one is left out, because it would erase the opinion that a rename has kept.
     pub fn repeat(&self, targets: Vec<Target>) {
         let Latest { opinions, changed, .. } = &mut *self.lock();
-        let has_result = |it: &Target| opinions.get(it).is_some_and(|it| !it.state.is_pending());
+        let has_result =
+            |it: &Target| opinions.get(it).is_some_and(|it| !it.state.awaits_first_result());
         changed.extend(targets.into_iter().filter(has_result));
     }
 
@@ -208,7 +209,7 @@ impl Digest {
                 let lost_role = old.opinion.role.is_some() && old.opinion.role != new.opinion.role;
                 (new.differs_from(old), new.is_down() || old.is_down() || lost_role)
             }
-            None => (!new.is_pending(), new.is_down()),
+            None => (!new.awaits_first_result(), new.is_down()),
         };
         if is_news {
             latest.changed.insert(target.clone());
@@ -238,15 +239,15 @@ impl Digest {
     }
 
     /// Returns the start of the last probe of a target that passed.
-    pub fn last_pass(&self, target: &Target) -> Option<Timestamp> {
+    pub fn last_success_time(&self, target: &Target) -> Option<Timestamp> {
         let history = self.lock().opinions.get(target)?.latencies.clone();
-        history?.last_pass()
+        history?.last_success_time()
     }
 
     /// Returns whether each of a target's last probes passed, the oldest first.
-    pub fn recent_probes(&self, target: &Target) -> Vec<bool> {
+    pub fn recent_success_flags(&self, target: &Target) -> Vec<bool> {
         let history = self.lock().opinions.get(target).and_then(|entry| entry.latencies.clone());
-        history.map(|history| history.results()).unwrap_or_default()
+        history.map(|history| history.recent_success_flags()).unwrap_or_default()
     }
 
     /// Returns when a target's latency history starts, and the mean of each minute in microseconds.

@@ -89,7 +89,7 @@ impl TargetFault {
 }
 
 /// The start of a fault, whether it refuses connections, and whether the round sends a probe.
-pub(crate) type FaultKey = (Timestamp, bool, bool);
+pub(crate) type FaultIdentity = (Timestamp, bool, bool);
 
 /// A fault during one round of probes.
 #[derive(Debug)]
@@ -103,7 +103,7 @@ pub(crate) struct RoundFault {
 
 impl RoundFault {
     /// Returns a value that is equal for faults that can share a round.
-    pub(crate) fn key(&self) -> FaultKey {
+    pub(crate) fn identity(&self) -> FaultIdentity {
         (self.lease.since, self.lease.refuse, self.recent_latency.is_none())
     }
 

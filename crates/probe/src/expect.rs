@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::attribution::{Step, abstained, failed};
-use crate::json_pointer::{self, Detail};
+use crate::json_pointer::{self, ValueDepth};
 use crate::trace::Trace;
 
 /// Size limits in bytes with which a pattern is compiled, in turn. The first that fits is its weight.
@@ -140,7 +140,7 @@ pub(crate) fn body(
             }
         }
         BodyExpectation::Pointer { pointer: at, equals } => {
-            json_pointer::find(body, at, Detail::Whole)?
+            json_pointer::find(body, at, ValueDepth::Whole)?
                 .map_err(|error| format!("the body is not JSON ({error}): {}", excerpt(body)))
                 .and_then(|found| compare_json(found, at, equals))
         }

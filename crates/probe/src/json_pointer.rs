@@ -16,7 +16,7 @@ const MAX_OUTLINE_ELEMENTS: usize = 500_000;
 
 /// How much of the value is built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Detail {
+pub(crate) enum ValueDepth {
     Whole,
     /// Its elements or members are replaced with `null`.
     Outline,
@@ -26,9 +26,9 @@ pub(crate) enum Detail {
 pub(crate) fn find(
     document: &[u8],
     pointer: &str,
-    detail: Detail,
+    detail: ValueDepth,
 ) -> Step<serde_json::Result<Option<Value>>> {
-    let limit = if detail == Detail::Whole { MAX_NESTED } else { MAX_OUTLINE_ELEMENTS };
+    let limit = if detail == ValueDepth::Whole { MAX_NESTED } else { MAX_OUTLINE_ELEMENTS };
     let room = Cell::new(limit);
     let search = PointerSearch { pointer, detail, room: &room };
     let mut parser = serde_json::Deserializer::from_slice(document);
@@ -45,7 +45,7 @@ pub(crate) fn find(
 struct PointerSearch<'a> {
     /// The rest of the pointer, relative to the value that is parsed next.
     pointer: &'a str,
-    detail: Detail,
+    detail: ValueDepth,
     /// The number of values that may still be built.
     room: &'a Cell<usize>,
 }
@@ -54,17 +54,17 @@ impl PointerSearch<'_> {
     /// Returns the search for each element or member of the value that was found.
     fn child(self) -> Self {
         // A pointer without a leading slash finds nothing.
-        Self { pointer: if self.detail == Detail::Whole { "" } else { "-" }, ..self }
+        Self { pointer: if self.detail == ValueDepth::Whole { "" } else { "-" }, ..self }
     }
 
     /// Counts an element or member against the limit.
-    fn count_against_limit<E: Error>(self, child: Option<Value>) -> Result<Value, E> {
+    fn count_against_value_limit<E: Error>(self, child: Option<Value>) -> Result<Value, E> {
         self.room.set(self.room.get().checked_sub(1).ok_or_else(|| E::custom("too many values"))?);
         Ok(child.unwrap_or_default())
     }
 
     /// Returns the first key of the pointer, with the search below it.
-    fn descend(self) -> Option<(String, Self)> {
+    fn split_first_segment(self) -> Option<(String, Self)> {
         let path = self.pointer.strip_prefix('/')?;
         let (key, pointer) = path.split_at(path.find('/').unwrap_or(path.len()));
         Some((key.replace("~1", "/").replace("~0", "~"), Self { pointer, ..self }))
@@ -92,12 +92,14 @@ impl<'de> Visitor<'de> for PointerSearch<'_> {
             while let Some(key) = members.next_key::<String>()? {
                 object.insert(
                     key,
-                    self.count_against_limit::<A::Error>(members.next_value_seed(self.child())?)?,
+                    self.count_against_value_limit::<A::Error>(
+                        members.next_value_seed(self.child())?,
+                    )?,
                 );
             }
             return Ok(Some(Value::Object(object)));
         }
-        let Some((wanted, below)) = self.descend() else {
+        let Some((wanted, below)) = self.split_first_segment() else {
             return IgnoredAny.visit_map(members).map(|_| None);
         };
         let mut found = None;
@@ -115,11 +117,11 @@ impl<'de> Visitor<'de> for PointerSearch<'_> {
         if self.pointer.is_empty() {
             let mut array = Vec::new();
             while let Some(element) = elements.next_element_seed(self.child())? {
-                array.push(self.count_against_limit::<A::Error>(element)?);
+                array.push(self.count_against_value_limit::<A::Error>(element)?);
             }
             return Ok(Some(Value::Array(array)));
         }
-        let wanted = self.descend().and_then(|(key, below)| {
+        let wanted = self.split_first_segment().and_then(|(key, below)| {
             let index = key.parse::<usize>().ok()?;
             // An index has neither a sign nor leading zeros.
             let canonical = index.to_string();
@@ -173,16 +175,20 @@ mod tests {
     const DOCUMENT: &[u8] =
         br#"{"a":[1,{"b":null},-2.5],"x/~":"y","":true,"d":{"e":1},"d":{"f":2}}"#;
 
-    fn find(document: &[u8], pointer: &str, detail: Detail) -> serde_json::Result<Option<Value>> {
+    fn find(
+        document: &[u8],
+        pointer: &str,
+        detail: ValueDepth,
+    ) -> serde_json::Result<Option<Value>> {
         super::find(document, pointer, detail).expect("within the limits")
     }
 
     #[test]
     fn only_the_value_that_is_built_counts_against_the_limit() {
         let document = format!("[[{}0],7]", "0,".repeat(MAX_NESTED)).into_bytes();
-        assert!(super::find(&document, "", Detail::Whole).is_err());
-        assert_eq!(find(&document, "/1", Detail::Whole).expect("valid"), Some(json!(7)));
-        assert!(find(&document, "/0", Detail::Outline).is_ok());
+        assert!(super::find(&document, "", ValueDepth::Whole).is_err());
+        assert_eq!(find(&document, "/1", ValueDepth::Whole).expect("valid"), Some(json!(7)));
+        assert!(find(&document, "/0", ValueDepth::Outline).is_ok());
     }
 
     #[test]
@@ -191,7 +197,7 @@ mod tests {
         let present = ["", "/", "/a", "/a/0", "/a/1/b", "/a/2", "/x~1~0", "/d/f"];
         let absent = ["a", "/z", "/a/3", "/a/01", "/a/+1", "/a/-", "/a/0/b", "/a/1/b/c", "/d/e"];
         for pointer in present.into_iter().chain(absent) {
-            let found = find(DOCUMENT, pointer, Detail::Whole).expect("valid");
+            let found = find(DOCUMENT, pointer, ValueDepth::Whole).expect("valid");
             assert_eq!(found.as_ref(), parsed.pointer(pointer), "{pointer}");
         }
     }
@@ -201,14 +207,14 @@ mod tests {
         for (pointer, want) in
             [("/a", json!([null, null, null])), ("/d", json!({ "f": null })), ("/a/2", json!(-2.5))]
         {
-            assert_eq!(find(DOCUMENT, pointer, Detail::Outline).expect("valid"), Some(want));
+            assert_eq!(find(DOCUMENT, pointer, ValueDepth::Outline).expect("valid"), Some(want));
         }
     }
 
     #[test]
     fn an_error_after_the_value_is_reported() {
         for document in ["[1,", "[1,{]}", "[1] x"] {
-            assert!(find(document.as_bytes(), "/0", Detail::Whole).is_err(), "{document}");
+            assert!(find(document.as_bytes(), "/0", ValueDepth::Whole).is_err(), "{document}");
         }
     }
 }

@@ -23,11 +23,11 @@ pub(crate) struct Pacing {
 }
 
 impl Pacing {
-    pub(crate) fn regular(interval: Duration) -> Self {
+    pub(crate) fn for_regular_round(interval: Duration) -> Self {
         Self { period: PERIOD.min(interval / 10), is_startup: false }
     }
 
-    pub(crate) fn startup(interval: Duration) -> Self {
+    pub(crate) fn for_startup_round(interval: Duration) -> Self {
         Self { period: STARTUP_PERIOD.min(interval / 2), is_startup: true }
     }
 }
@@ -43,7 +43,7 @@ pub(crate) struct Pacer {
 
 /// A round that counts as starting.
 #[derive(Debug)]
-pub(crate) struct Turn<'a> {
+pub(crate) struct StartPermit<'a> {
     permit: SemaphorePermit<'a>,
     until: Instant,
 }
@@ -59,7 +59,7 @@ impl Pacer {
         targets: usize,
         pacing: Pacing,
         due: Instant,
-    ) -> Option<Turn<'_>> {
+    ) -> Option<StartPermit<'_>> {
         if targets <= self.width {
             return None;
         }
@@ -69,16 +69,16 @@ impl Pacer {
             Err(_) => timeout_at(due + pacing.period, turns.acquire()).await.ok()?.ok()?,
         };
         let share = pacing.period.mul_f64(self.width as f64 / targets as f64);
-        Some(Turn { permit, until: Instant::now() + share })
+        Some(StartPermit { permit, until: Instant::now() + share })
     }
 }
 
 /// Runs `work`, and passes the turn on when the work ends or the turn's time is over.
-pub(crate) async fn run_during_turn<F: Future + Unpin>(
-    turn: Option<Turn<'_>>,
+pub(crate) async fn run_with_start_permit<F: Future + Unpin>(
+    turn: Option<StartPermit<'_>>,
     mut work: F,
 ) -> F::Output {
-    if let Some(Turn { permit, until }) = turn {
+    if let Some(StartPermit { permit, until }) = turn {
         tokio::select! {
             biased;
             output = &mut work => return output,
@@ -96,7 +96,7 @@ mod tests {
     async fn a_round_waits_at_most_a_second_or_a_tenth_of_its_interval() {
         for (interval_s, delay_ms) in [(2, 200), (10, 1000), (60, 1000)] {
             let pacer = Pacer::new(1);
-            let pacing = Pacing::regular(Duration::from_secs(interval_s));
+            let pacing = Pacing::for_regular_round(Duration::from_secs(interval_s));
             let due = Instant::now();
             let _first = pacer.wait(2, pacing, due).await.expect("a turn is free");
             assert!(pacer.wait(2, pacing, due).await.is_none());

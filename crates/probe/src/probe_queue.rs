@@ -18,7 +18,7 @@ use holdfast_types::{AgentId, AgentName, RegionName, ServiceId, SharedMap, Times
 use tokio::time::Instant;
 
 use crate::cadence::{GridBase, ObserverPhase, Seeds};
-use crate::renewal::{RenewalScope, SharedChecksByService};
+use crate::renewal::{AffectedEndpoints, SharedChecksByService};
 use crate::shared_check::SharedCheck;
 use crate::slot::{Slot, TargetSpec};
 
@@ -132,20 +132,26 @@ impl ProbeQueue {
         for (id, old) in gone {
             self.refused.remove(id);
             self.check_copies.remove(id);
-            let all = RenewalScope::All;
+            let all = AffectedEndpoints::All;
             let targets = old.into_iter().flat_map(|old| probed_targets(old, &all));
             targets.for_each(|target| self.remove(&target, &mut changes));
         }
         for (id, old, new) in renewed {
             let renewal = match old {
-                Some(old) if !self.refused.contains_key(id) => RenewalScope::between(old, new),
-                _ => RenewalScope::All,
+                Some(old) if !self.refused.contains_key(id) => AffectedEndpoints::between(old, new),
+                _ => AffectedEndpoints::All,
             };
             self.renew(id, old.map(AsRef::as_ref), new, &renewal, &mut changes);
         }
         if has_moved {
             for (id, status) in services.iter().filter(|(_, it)| depends_on_vantage(&it.spec)) {
-                self.renew(id, Some(status.as_ref()), status, &RenewalScope::All, &mut changes);
+                self.renew(
+                    id,
+                    Some(status.as_ref()),
+                    status,
+                    &AffectedEndpoints::All,
+                    &mut changes,
+                );
             }
         }
         self.retry_refused(&mut changes);
@@ -205,7 +211,7 @@ impl ProbeQueue {
         let refused: Vec<ServiceId> = self.refused.keys().cloned().collect();
         for id in refused {
             let status = self.services.get(&id).expect("what is gone is not refused").clone();
-            self.renew(&id, None, &status, &RenewalScope::All, changes);
+            self.renew(&id, None, &status, &AffectedEndpoints::All, changes);
         }
     }
 
@@ -214,7 +220,7 @@ impl ProbeQueue {
         id: &ServiceId,
         old: Option<&ServiceStatus>,
         new: &ServiceStatus,
-        renewal: &RenewalScope<'_>,
+        renewal: &AffectedEndpoints<'_>,
         changes: &mut Vec<Change>,
     ) {
         let wanted = self.own_targets(new, renewal);
@@ -247,7 +253,7 @@ impl ProbeQueue {
     fn own_targets(
         &mut self,
         status: &ServiceStatus,
-        renewal: &RenewalScope<'_>,
+        renewal: &AffectedEndpoints<'_>,
     ) -> BTreeMap<Target, TargetSpec> {
         let service = &status.spec;
         let mut targets = targets_of(status, self.check_copies.update(service), renewal);
@@ -380,7 +386,7 @@ fn depends_on_vantage(service: &Service) -> bool {
 /// The keys of [`targets_of`], without the cost of their values.
 fn probed_targets(
     status: &ServiceStatus,
-    renewal: &RenewalScope<'_>,
+    renewal: &AffectedEndpoints<'_>,
 ) -> impl Iterator<Item = Target> {
     let renewed = status.endpoints.iter().filter(move |it| renewal.includes(&it.endpoint));
     renewed.flat_map(move |endpoint| {
@@ -400,7 +406,7 @@ fn probed_targets(
 fn targets_of(
     status: &ServiceStatus,
     checks: Vec<SharedCheck>,
-    renewal: &RenewalScope<'_>,
+    renewal: &AffectedEndpoints<'_>,
 ) -> BTreeMap<Target, TargetSpec> {
     let service = &status.spec;
     let mut targets = BTreeMap::new();
@@ -442,7 +448,7 @@ mod tests {
     use holdfast_types::spec::{Check, CheckKind, HeartbeatCheck};
     use holdfast_types::{GroupId, Timestamp};
 
-    use super::{RenewalScope, SharedCheck, probed_targets, targets_of};
+    use super::{AffectedEndpoints, SharedCheck, probed_targets, targets_of};
 
     #[test]
     fn the_targets_to_remove_are_those_that_were_probed() {
@@ -457,9 +463,12 @@ mod tests {
         state.must_apply(Timestamp(0), Command::ApplyService { service, if_revision: None });
         let view = state.view();
         let status = view.services.values().next().expect("declared");
-        assert_eq!(probed_targets(status, &RenewalScope::All).count(), 2);
-        let targets =
-            targets_of(status, SharedCheck::all_of(&status.spec).collect(), &RenewalScope::All);
-        assert!(probed_targets(status, &RenewalScope::All).eq(targets.into_keys()));
+        assert_eq!(probed_targets(status, &AffectedEndpoints::All).count(), 2);
+        let targets = targets_of(
+            status,
+            SharedCheck::all_of(&status.spec).collect(),
+            &AffectedEndpoints::All,
+        );
+        assert!(probed_targets(status, &AffectedEndpoints::All).eq(targets.into_keys()));
     }
 }

@@ -31,9 +31,9 @@ use crate::cpu_starvation::{Pace, Watch};
 use crate::expect::Patterns;
 use crate::identity::ProbeIdentity;
 use crate::kind::command::{AllowedCommands, ProbeCommands};
-use crate::kind::database::Progress;
+use crate::kind::database::ReplicationTracker;
 use crate::kind::domain::Documents;
-use crate::kind::http::{BodyBudget, Tokens, test_proxy};
+use crate::kind::http::{BodyResourceLimiter, Tokens, test_proxy};
 use crate::kind::transaction::Cleanups;
 use crate::kind::{self, ProbeDepth};
 use crate::names::{Missing, Names};
@@ -134,10 +134,10 @@ pub struct NetProber {
     pub(crate) commands: Arc<AllowedCommands>,
     pub(crate) icmp_sources: Vec<IpAddr>,
     pub(crate) tokens: Arc<Tokens>,
-    pub(crate) bodies: Arc<BodyBudget>,
+    pub(crate) bodies: Arc<BodyResourceLimiter>,
     pub(crate) rdap: Arc<Documents>,
     pub(crate) cleanups: Arc<Cleanups>,
-    pub(crate) progress: Arc<Progress>,
+    pub(crate) progress: Arc<ReplicationTracker>,
     tests_writes: Arc<AtomicBool>,
     reconnects: Arc<Reconnects>,
     baselines: Arc<Baselines>,

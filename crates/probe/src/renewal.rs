@@ -18,12 +18,12 @@ const LARGE_SERVICE: usize = 16;
 
 /// The endpoints whose targets are added, updated or removed.
 #[derive(Debug)]
-pub(crate) enum RenewalScope<'a> {
+pub(crate) enum AffectedEndpoints<'a> {
     All,
     Only(BTreeSet<&'a EndpointName>),
 }
 
-impl<'a> RenewalScope<'a> {
+impl<'a> AffectedEndpoints<'a> {
     pub(crate) fn between(old: &'a ServiceStatus, new: &'a ServiceStatus) -> Self {
         if !is_large_service(&old.spec)
             || !is_large_service(&new.spec)
@@ -33,11 +33,11 @@ impl<'a> RenewalScope<'a> {
         }
         let declarations = [old, new]
             .map(|status| status.spec.endpoints().map(|(pool, it)| (&it.name, (&pool.region, it))));
-        let mut names = changed_names(declarations, |old, new| old == new);
+        let mut names = changed_endpoint_names(declarations, |old, new| old == new);
         // An endpoint that was removed and added again differs only in its fingerprints.
         let statuses =
             [old, new].map(|status| status.endpoints.iter().map(|it| (&it.endpoint, it)));
-        names.extend(changed_names(statuses, |old, new| {
+        names.extend(changed_endpoint_names(statuses, |old, new| {
             check_fingerprints(old).eq(check_fingerprints(new))
         }));
         Self::Only(names)
@@ -94,7 +94,7 @@ fn check_fingerprints(endpoint: &EndpointStatus) -> impl Iterator<Item = (&Check
 }
 
 /// Returns the names that only one list has, or whose values differ.
-fn changed_names<'a, T>(
+fn changed_endpoint_names<'a, T>(
     [old, new]: [impl Iterator<Item = (&'a EndpointName, T)>; 2],
     is_same: impl Fn(T, T) -> bool,
 ) -> BTreeSet<&'a EndpointName> {

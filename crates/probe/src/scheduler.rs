@@ -35,7 +35,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
-use crate::admission::{AGENT_BURST, HOST_BURST, HostTargetCountGuard, Scope};
+use crate::admission::{AGENT_BURST, AdmissionScope, HOST_BURST, HostTargetCountGuard};
 use crate::attempt::{Attempt, AttemptContext, Done};
 use crate::batch::Batches;
 use crate::concurrency_limit::ConcurrencyLimit;
@@ -147,7 +147,7 @@ pub struct Scheduler {
     /// No round begins before this.
     gathers_until: Instant,
     sockets: Arc<ConcurrencyLimit>,
-    hosts: BTreeMap<Address, Arc<Scope>>,
+    hosts: BTreeMap<Address, Arc<AdmissionScope>>,
     /// So many hosts are worth a look for those that are not probed any more.
     many_hosts: usize,
     /// When the log last said that a limit is full.
@@ -208,7 +208,7 @@ impl Scheduler {
 
     /// Gives the scheduler its own limit of open files, instead of sharing that of the process.
     #[must_use]
-    pub fn with_open_files(mut self, limit: usize) -> Self {
+    pub fn with_open_file_limit(mut self, limit: usize) -> Self {
         self.sockets = Arc::new(ConcurrencyLimit::new(Descriptors(limit).max_sockets()));
         self
     }
@@ -269,7 +269,7 @@ impl Scheduler {
                     biased;
                     () = cancel.cancelled() => break,
                     // Before the end of the same round.
-                    Some((id, limit)) = expiries.recv() => self.expire_results(id, limit),
+                    Some((id, limit)) = expiries.recv() => self.expire_probe_results(id, limit),
                     // Panics are caught inside; a task is cancelled only when the scheduler ends.
                     Some(done) = self.running.join_next() => done.iter().for_each(|done| self.finish(done)),
                     ended = self.batches.ended() => ended.iter().for_each(|done| self.finish(done)),
@@ -289,17 +289,22 @@ impl Scheduler {
     }
 
     /// Namespaces get their shares of whichever limit is lower.
-    fn agent_admission_scope(&self) -> Scope {
+    fn agent_admission_scope(&self) -> AdmissionScope {
         if self.sockets.size() < self.config.max_concurrency {
-            Scope::new(ProbeLimit::OpenFiles, self.sockets.size(), AGENT_BURST)
+            AdmissionScope::new(ProbeLimit::OpenFiles, self.sockets.size(), AGENT_BURST)
         } else {
-            Scope::new(ProbeLimit::MaxConcurrency, self.config.max_concurrency, AGENT_BURST)
+            AdmissionScope::new(
+                ProbeLimit::MaxConcurrency,
+                self.config.max_concurrency,
+                AGENT_BURST,
+            )
         }
     }
 
     fn add_target_to_host(&mut self, id: SlotId) {
         let Some(slot) = self.board.slot_mut(id) else { return };
-        let new = || Arc::new(Scope::new(ProbeLimit::PerHost, self.config.per_host, HOST_BURST));
+        let new =
+            || Arc::new(AdmissionScope::new(ProbeLimit::PerHost, self.config.per_host, HOST_BURST));
         let host = self.hosts.entry(slot.spec.endpoint.probed().0.clone()).or_insert_with(new);
         slot.host = Some(HostTargetCountGuard::new(host.clone()));
     }
@@ -407,7 +412,7 @@ impl Scheduler {
     }
 
     /// Withdraws the results of the targets whose round has waited too long at a limit.
-    fn expire_results(&mut self, runner: SlotId, limit: ProbeLimit) {
+    fn expire_probe_results(&mut self, runner: SlotId, limit: ProbeLimit) {
         self.warn_of_limit(limit);
         let sharers = self.sharers.get(&runner).into_iter().flatten().copied();
         for id in std::iter::once(runner).chain(sharers) {
@@ -494,13 +499,18 @@ impl Scheduler {
         if !is_known {
             self.publish(id);
         }
-        self.record_history(id, done, pass);
+        self.record_probe_history(id, done, pass);
         if let Some(target) = hint {
             self.digest.suspect(target);
         }
     }
 
-    fn record_history(&mut self, id: SlotId, done: &Done, pass: Option<(Timestamp, Duration)>) {
+    fn record_probe_history(
+        &mut self,
+        id: SlotId,
+        done: &Done,
+        pass: Option<(Timestamp, Duration)>,
+    ) {
         let Some(slot) = self.board.slot_mut(id) else { return };
         if slot.latencies.is_none() {
             slot.latencies = self.digest.history_of(&slot.spec.target);
@@ -601,7 +611,7 @@ impl Scheduler {
     }
 
     /// Returns why the result of a target's sampler does not count at present.
-    fn abstention(&self, slot: &Slot) -> Option<Abstention> {
+    fn abstention_reason(&self, slot: &Slot) -> Option<Abstention> {
         if let Some(limit) = slot.expired_at_limit {
             let why = format!("the probe could not start in time: the limit {limit} is reached");
             return Some(Abstention::new(AbstentionKind::Late, why));
@@ -613,7 +623,7 @@ impl Scheduler {
 
     fn show(&self, slot: &Slot) {
         let mut state = slot.state();
-        if let Some(abstention) = self.abstention(slot) {
+        if let Some(abstention) = self.abstention_reason(slot) {
             state.opinion.state = ObserverState::Unknown;
             state.opinion.failure = None;
             state.opinion.role = None;

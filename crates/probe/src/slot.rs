@@ -220,9 +220,9 @@ impl Slot {
 
     pub(crate) fn pacing(&self) -> Pacing {
         if self.sampler.state() == ObserverState::Unknown && self.outage.is_none() {
-            Pacing::startup(self.interval)
+            Pacing::for_startup_round(self.interval)
         } else {
-            Pacing::regular(self.interval)
+            Pacing::for_regular_round(self.interval)
         }
     }
 

@@ -262,7 +262,7 @@ impl Trace {
         Self::new(self.verbose.is_some())
     }
 
-    pub(crate) fn adopt_notes(&mut self, scratch: &mut Self) {
+    pub(crate) fn append_verbose_notes(&mut self, scratch: &mut Self) {
         for note in scratch.verbose.take().into_iter().flat_map(|verbose| verbose.notes) {
             self.note(|| note);
         }

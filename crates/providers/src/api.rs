@@ -72,10 +72,10 @@ pub struct Limits {
 
 /// Compares names as Route 53 lists them: by their reversed labels, each followed by a dot.
 pub(crate) fn listing_order(one: &DnsName, other: &DnsName) -> Ordering {
-    fn key(name: &DnsName) -> impl Iterator<Item = u8> {
+    fn reversed_label_bytes(name: &DnsName) -> impl Iterator<Item = u8> {
         name.as_str().rsplit('.').flat_map(|label| label.bytes().chain(*b"."))
     }
-    key(one).cmp(key(other))
+    reversed_label_bytes(one).cmp(reversed_label_bytes(other))
 }
 
 /// A part of a zone.

@@ -72,7 +72,7 @@ impl Decisions {
 
 impl Desired {
     /// Adds tiers, deliveries and pauses after each [`Desired::follow`]. Returns `true` if any differ.
-    pub fn sync_deliveries(
+    pub fn update_delivery_state(
         &mut self,
         provider: &ResourceName,
         is_paused: &dyn Fn(&Service) -> bool,
@@ -131,7 +131,7 @@ pub(crate) struct Outcome {
 
 /// What a reconciler has found at all names, as of one position in the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Outcomes {
+pub struct DeliveryOutcomes {
     pub(crate) position: Position,
     /// `true` if no earlier write can still change the records.
     pub(crate) is_fenced: bool,
@@ -141,9 +141,9 @@ pub struct Outcomes {
     pub(crate) names: SharedMap<DnsName, Outcome>,
 }
 
-impl Outcomes {
+impl DeliveryOutcomes {
     /// Describes a provider for which no reconciler can run.
-    pub fn unusable(why: &str) -> Self {
+    pub fn for_unusable_provider(why: &str) -> Self {
         Self { problem: Some(DeliveryProblem::new(LagCause::Rejected, why)), ..Self::default() }
     }
 

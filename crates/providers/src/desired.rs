@@ -15,10 +15,10 @@ use holdfast_types::shared_map::SharedMap;
 use holdfast_types::spec::{Address, Policy, RecordData, Service};
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 
-pub(crate) use self::layout::Layout;
+pub(crate) use self::layout::RecordLayout;
 use crate::delivery::Decisions;
 use crate::hold::Hold;
-use crate::records::{Kind, RecordSet, Sets, Zone};
+use crate::records::{Kind, RecordSet, RecordSetsByKind, Zone};
 
 /// Position in a group's log. A restore or forced recovery raises the generation.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,15 +30,15 @@ pub struct Position {
 }
 
 /// Relative shares of traffic by address or host name.
-type Shares = BTreeMap<String, u32>;
+type TrafficShares = BTreeMap<String, u32>;
 
-/// What a [`Layout`] needs to write a target in another form than its plain sets.
+/// What a [`RecordLayout`] needs to write a target in another form than its plain sets.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct LayoutInputs {
+pub(crate) struct RecordLayoutInputs {
     /// The addresses that replace a CNAME where there can be none.
-    flattened: Sets,
+    flattened: RecordSetsByKind,
     /// The shares for each type, including those of `flattened`.
-    shares: BTreeMap<Kind, Shares>,
+    shares: BTreeMap<Kind, TrafficShares>,
     /// Every endpoint, served or not, with its IP addresses.
     endpoints: Vec<(Address, Vec<IpAddr>)>,
     /// `true` if the service never answers with a CNAME.
@@ -56,7 +56,7 @@ pub(crate) enum Target {
     /// These plain sets, at least one. The note says how they differ from Holdfast's own answers.
     ///
     /// A `hold` limits which addresses or host name they replace.
-    Records { sets: Sets, note: String, hold: Option<Hold>, forms: LayoutInputs },
+    Records { sets: RecordSetsByKind, note: String, hold: Option<Hold>, forms: RecordLayoutInputs },
     /// Whatever is there now, for this reason.
     Held(&'static str),
     /// Nothing can be written until a resource is changed, for this reason.
@@ -80,17 +80,23 @@ pub struct Desired {
 impl Desired {
     /// Returns the relative weight with which each address or host name would be written at a
     /// name that has no records yet. It is empty if nothing would be written.
-    pub fn shares(&self, provider: &DnsProvider, name: &DnsName) -> BTreeMap<String, u32> {
-        let mut shares = Shares::new();
+    pub fn traffic_shares_for_name(
+        &self,
+        provider: &DnsProvider,
+        name: &DnsName,
+    ) -> BTreeMap<String, u32> {
+        let mut shares = TrafficShares::new();
         let Some(Target::Records { sets, forms, .. }) = self.names.get(name).map(|it| &**it) else {
             return shares;
         };
         let zone = Zone::default();
-        for (kind, set) in (Layout { provider, zone: &zone, name, forms }).build_record_sets(sets) {
+        for (kind, set) in
+            (RecordLayout { provider, zone: &zone, name, forms }).build_record_sets(sets)
+        {
             shares.extend(set.values.into_keys().map(|value| (value, 1)));
-            for route in set.routes.iter().filter(|route| route.share() > 0) {
+            for route in set.routes.iter().filter(|route| route.effective_weight() > 0) {
                 let values = route.destination.values(kind).into_iter();
-                shares.extend(values.map(|value| (value, u32::from(route.share()))));
+                shares.extend(values.map(|value| (value, u32::from(route.effective_weight()))));
             }
         }
         shares
@@ -148,8 +154,8 @@ impl Target {
         if answers.refused {
             return Self::Held("the service fails closed, which a DNS provider does not support");
         }
-        let mut forms = LayoutInputs::new(service, answers);
-        let mut sets = Sets::new();
+        let mut forms = RecordLayoutInputs::new(service, answers);
+        let mut sets = RecordSetsByKind::new();
         let mut note = "";
         for set in answers.sets.all().iter().chain(&answers.flattened) {
             let Some((kind, _)) =
@@ -188,12 +194,12 @@ impl Target {
         name: &DnsName,
     ) -> BTreeSet<Kind> {
         let Self::Records { sets, forms, .. } = self else { return BTreeSet::new() };
-        let layout = Layout { provider, zone, name, forms };
+        let layout = RecordLayout { provider, zone, name, forms };
         layout.build_record_sets(sets).into_keys().chain(layout.endpoint_record_kinds()).collect()
     }
 }
 
-impl LayoutInputs {
+impl RecordLayoutInputs {
     fn new(service: &Service, answers: &NameAnswers) -> Self {
         let serving = answers.serving.as_ref().map(LazyServing::get).unwrap_or_default();
         let endpoints = serving.endpoints().map(|(_, it)| (it.address.clone(), it.ips().to_vec()));

@@ -28,7 +28,7 @@ mod relay;
 mod status;
 
 pub use api::{Connections, Provider, connect};
-pub use delivery::Outcomes;
+pub use delivery::DeliveryOutcomes;
 pub use desired::{Desired, Position};
 pub use reconciler::reconcile;
 pub use relay::{Relays, Router, serve_relayed_request};

@@ -3,9 +3,9 @@
 use holdfast_ops::resource::{DnsProvider, DnsProviderType};
 use holdfast_types::DnsName;
 
-use crate::desired::{Layout, Target};
+use crate::desired::{RecordLayout, Target};
 use crate::ownership::{Marker, Owner};
-use crate::records::{CLOUDFLARE_MIN_TTL, Change, Kind, Sets, Zone};
+use crate::records::{CLOUDFLARE_MIN_TTL, Change, Kind, RecordSetsByKind, Zone};
 use crate::status::NameState;
 
 /// What is to be done at one name.
@@ -48,7 +48,7 @@ impl Plan {
             return Self::idle(NameState::Pending, "the zone has not been read yet".into());
         };
         let found = owner.marker(zone, &marker);
-        let layout = Layout { provider, zone, name, forms };
+        let layout = RecordLayout { provider, zone, name, forms };
         let mut sets = layout.build_record_sets(plain);
         let ttl_note = raise_to_accepted_ttl(provider, owner, zone, &mut sets);
         if let Some(why) = conflict(provider, zone, name, &sets, &found) {
@@ -77,7 +77,7 @@ impl Plan {
             }
         }
         changes.extend(claims.then(|| owner.claim(marker)));
-        let obstacle = layout.failover_obstacle();
+        let obstacle = layout.failover_unsupported_reason();
         let state = match obstacle {
             _ if !changes.is_empty() => NameState::Pending,
             Some(_) => NameState::Unready,
@@ -121,7 +121,7 @@ fn raise_to_accepted_ttl(
     provider: &DnsProvider,
     owner: &Owner,
     zone: &Zone,
-    sets: &mut Sets,
+    sets: &mut RecordSetsByKind,
 ) -> Option<String> {
     let is_rejected = provider.r#type == DnsProviderType::Cloudflare
         && provider.min_ttl().as_secs() < u64::from(CLOUDFLARE_MIN_TTL)
@@ -151,7 +151,7 @@ fn conflict(
     provider: &DnsProvider,
     zone: &Zone,
     name: &DnsName,
-    sets: &Sets,
+    sets: &RecordSetsByKind,
     marker: &Marker<'_>,
 ) -> Option<String> {
     if let Marker::Foreign(other) = marker {

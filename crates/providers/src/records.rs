@@ -131,7 +131,7 @@ impl Destination {
 
 impl Route {
     /// Returns the weight, which is 1 for the only set of a name and type.
-    pub(crate) fn share(&self) -> u8 {
+    pub(crate) fn effective_weight(&self) -> u8 {
         self.weight.as_ref().map_or(1, |weight| weight.value)
     }
 }
@@ -147,7 +147,7 @@ impl fmt::Display for Route {
 }
 
 /// The record sets at one name.
-pub(crate) type Sets = BTreeMap<Kind, RecordSet>;
+pub(crate) type RecordSetsByKind = BTreeMap<Kind, RecordSet>;
 
 /// The records of one type at one name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -173,8 +173,8 @@ impl RecordSet {
     pub(crate) fn from_routes(kind: Kind, mut routes: Vec<Route>) -> Self {
         routes.sort();
         // Route 53 uses all sets equally if all weights are 0.
-        let has_weights = routes.iter().any(|route| route.share() > 0);
-        let used = routes.iter().filter(|route| !has_weights || route.share() > 0);
+        let has_weights = routes.iter().any(|route| route.effective_weight() > 0);
+        let used = routes.iter().filter(|route| !has_weights || route.effective_weight() > 0);
         let ttl = used.clone().map(|route| route.destination.ttl()).max().unwrap_or_default();
         let summary = Self::new(ttl, used.flat_map(|route| route.destination.values(kind)));
         Self { routes, ..summary }
@@ -183,7 +183,11 @@ impl RecordSet {
     /// Returns `true` if both sets have the same values with the same weights.
     pub(crate) fn has_same_targets(&self, other: &Self) -> bool {
         self.values.keys().eq(other.values.keys())
-            && self.routes.iter().map(Route::share).eq(other.routes.iter().map(Route::share))
+            && self
+                .routes
+                .iter()
+                .map(Route::effective_weight)
+                .eq(other.routes.iter().map(Route::effective_weight))
     }
 
     /// Returns `true` if resolvers cannot tell the two sets apart.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_types::DnsName;
 use tokio::time::Instant;
 
-use crate::delivery::Outcomes;
+use crate::delivery::DeliveryOutcomes;
 
 /// State of one name at a provider.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::IntoStaticStr)]
@@ -36,7 +36,7 @@ impl NameState {
     }
 
     /// Returns `true` if the records match the decision.
-    pub(crate) fn is_accepted(self) -> bool {
+    pub(crate) fn has_desired_records(self) -> bool {
         matches!(self, Self::InSync | Self::Unready | Self::Unchecked)
     }
 
@@ -77,7 +77,7 @@ pub struct Status {
     /// Names that are out of sync, then orphaned and unchecked ones, then those with a note; at most [`Status::MOST_NAMES`].
     pub names: Vec<NameStatus>,
     /// What the provider has accepted, for the replicated state.
-    pub outcomes: Outcomes,
+    pub outcomes: DeliveryOutcomes,
 }
 
 impl Status {

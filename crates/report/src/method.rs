@@ -209,7 +209,7 @@ const CURRENT_DEFINITIONS: [(&str, &str); 22] = [
 ];
 
 /// Returns the definitions that a report with these formulas prints.
-fn definitions(formulas: Formulas) -> impl Iterator<Item = (&'static str, &'static str)> {
+fn term_definitions(formulas: Formulas) -> impl Iterator<Item = (&'static str, &'static str)> {
     let tables: &[&[(&str, &str)]] = match formulas {
         Formulas::First => &[&DEFINITIONS, &OF_FIRST],
         Formulas::Second | Formulas::Third => &[&DEFINITIONS, &OF_SECOND],
@@ -291,7 +291,7 @@ impl Method<'_> {
             ("formulas", Figure::text(periods.formulas as u8)),
         ];
         let definitions =
-            definitions(periods.formulas).map(|(subject, text)| (subject, Figure::text(text)));
+            term_definitions(periods.formulas).map(|(subject, text)| (subject, Figure::text(text)));
         let rows = facts.into_iter().chain(definitions);
         Sheet::new(&LAYOUT, rows.map(|(subject, figure)| vec![Figure::text(subject), figure]))
     }

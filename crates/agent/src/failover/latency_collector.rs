@@ -59,7 +59,7 @@ impl LatencySource for LatencyCollector {
         all
     }
 
-    fn recent_probes(&self, target: &Target) -> Vec<bool> {
-        self.probing.digest().recent_probes(target)
+    fn recent_success_flags(&self, target: &Target) -> Vec<bool> {
+        self.probing.digest().recent_success_flags(target)
     }
 }

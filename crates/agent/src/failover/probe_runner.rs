@@ -63,7 +63,7 @@ impl ProbeRunner {
                 endpoint,
                 from_ms: from.0,
                 means_us,
-                recent_probes: self.digest.recent_probes(target),
+                recent_probes: self.digest.recent_success_flags(target),
                 ..Default::default()
             })
         });
@@ -81,7 +81,7 @@ impl ProbeRunner {
 
     /// Returns `true` if a probe of a target that began within the last `span` has passed.
     pub(crate) fn has_successful_probe_within(&self, target: &Target, span: Duration) -> bool {
-        self.digest.last_pass(target).is_some_and(|at| self.clock.now().since(at) <= span)
+        self.digest.last_success_time(target).is_some_and(|at| self.clock.now().since(at) <= span)
     }
 
     /// Looks at these targets at once.

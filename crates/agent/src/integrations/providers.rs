@@ -16,7 +16,7 @@ use holdfast_dns::beside_other_tasks;
 use holdfast_failover::delivery::OVERDUE_AFTER;
 use holdfast_failover::pauses::pauses_of;
 use holdfast_ops::resource::{DnsProvider, ResourceKind};
-use holdfast_providers::{Desired, NameStatus, Outcomes, Router, Status};
+use holdfast_providers::{DeliveryOutcomes, Desired, NameStatus, Router, Status};
 use holdfast_state::View;
 use holdfast_types::logic_version::PROVIDER_DELIVERY;
 use holdfast_types::spec::Service;
@@ -182,7 +182,7 @@ impl ProviderSync {
             loop {
                 let Err(why) = self.reconcile(&scope, desired.clone(), &status, &route).await;
                 tracing::warn!(provider = %name, why, "a DNS provider cannot be used");
-                let outcomes = Outcomes::unusable(&why);
+                let outcomes = DeliveryOutcomes::for_unusable_provider(&why);
                 let problem = Some(why);
                 status.send_replace(Status {
                     behind_since,
@@ -233,7 +233,7 @@ impl ReconcilerScope {
         let has_new_records =
             desired.follow(&self.spec, &self.subzones, &view.answers, &view.services, restored_at);
         let (name, _) = &self.revision;
-        desired.sync_deliveries(name, &is_paused, have_pauses_changed) || has_new_records
+        desired.update_delivery_state(name, &is_paused, have_pauses_changed) || has_new_records
     }
 }
 

@@ -21,7 +21,7 @@ pub trait LatencySource: Send + Sync + 'static {
     async fn latencies(&self, targets: &[Target]) -> pb::GetLatencyResponse;
 
     /// Returns whether each of this agent's last probes of a target passed, the oldest first.
-    fn recent_probes(&self, _target: &Target) -> Vec<bool> {
+    fn recent_success_flags(&self, _target: &Target) -> Vec<bool> {
         Vec::new()
     }
 }
@@ -76,7 +76,7 @@ pub(super) fn add_recent_probe_results(
                 endpoint: endpoint.clone(),
                 check: check.name.clone(),
             };
-            source.recent_probes(&target)
+            source.recent_success_flags(&target)
         });
         // A passing check must not hide a failing one.
         let worst = by_check

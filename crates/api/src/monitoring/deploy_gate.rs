@@ -72,13 +72,15 @@ impl GateQuestion {
     /// Returns what the budgets say of a change that is no security fix.
     fn by_budgets(&self, view: &View, now: Timestamp) -> pb::CheckGateResponse {
         let request = GateRequest { risk: self.risk, by: &self.by.name };
-        let persons = view.rights.same_person_rule();
+        let persons = view.rights.user_identity_matcher();
         let mut objectives: Vec<_> = view
             .objectives_of(&self.service)
             .map(|(name, slo, state)| (name, slo.clone(), state))
             .collect();
         for (_, slo, _) in &mut objectives {
-            slo.waivers.retain(|waiver| !persons.may_control_actor(&waiver.approved_by, &self.by));
+            slo.waivers.retain(|waiver| {
+                !persons.may_be_actor_or_token_issuer(&waiver.approved_by, &self.by)
+            });
         }
         let objectives = objectives.iter().map(|(name, slo, state)| (*name, slo, *state));
         let mut decision = gate(objectives, &request, now);

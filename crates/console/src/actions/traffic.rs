@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use holdfast_present::humanize;
-use holdfast_present::traffic::{Description, NEEDS_UPGRADE, Scope, Situation, has_switched};
+use holdfast_present::traffic::{
+    NEEDS_UPGRADE, Scope, Situation, TrafficChangeDescription, has_switched,
+};
 use holdfast_types::time::millis;
 use holdfast_types::{PoolName, ServiceId};
 use holdfast_wire::pb::v1 as pb;
@@ -119,9 +121,9 @@ async fn plan(
         }
         response => response?,
     };
-    let change = Description::of(&id, &dry_run)?;
+    let change = TrafficChangeDescription::of(&id, &dry_run)?;
     let writer = change.writer_pool_to_await(&data.now);
-    let must_write = change.needs_request(&data.now, lasting);
+    let must_write = change.must_send_request(&data.now, lasting);
     let api = data.api;
     let send = async move {
         if must_write {
@@ -136,13 +138,13 @@ async fn plan(
 }
 
 /// Returns what the preview promises, without the duration that the user enters below it.
-fn basis(change: &Description, dry_run: &pb::MoveTrafficResponse) -> String {
-    let Description { action, ended, switchover, .. } = change;
+fn basis(change: &TrafficChangeDescription, dry_run: &pb::MoveTrafficResponse) -> String {
+    let TrafficChangeDescription { action, ended, switchover, .. } = change;
     let plan = dry_run.effects.as_ref().and_then(|effects| effects.ended_plan.as_ref());
     format!("{action}: {} {ended:?} {plan:?} {switchover:?}", dry_run.changed)
 }
 
-fn preview(change: &Description) -> Vec<Part> {
+fn preview(change: &TrafficChangeDescription) -> Vec<Part> {
     if change.steps.is_empty() {
         return vec![Part::text(NO_CHANGE_MESSAGE)];
     }

@@ -73,7 +73,7 @@ fn covered_service_row(data: &ServiceData, matchers: &Matchers, drains: bool) ->
         "Traffic will not move, because every endpoint would be drained. Add a pool or an endpoint label."
     } else if drains && !has_standby {
         "No other endpoint is up now, so traffic may not move."
-    } else if drains && coverage.may_keep_writer() {
+    } else if drains && coverage.drain_may_leave_writer_in_place() {
         "The window may not move the writer. Run its recovery plan first, if it has one."
     } else {
         ""

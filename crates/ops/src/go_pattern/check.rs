@@ -25,7 +25,7 @@ impl GoPattern<'_> {
                 Token::Alternative => "|".into(),
                 Token::Repeat(operator) => String::from(*operator),
             };
-            if matches_all_beyond_ascii(token) && self.can_repeat_bytes(place) {
+            if matches_all_beyond_ascii(token) && self.can_repeat_in_byte_mode(place) {
                 pattern.extend(["(?-u:", text.as_str(), ")"]);
             } else {
                 pattern.push_str(&text);
@@ -37,7 +37,7 @@ impl GoPattern<'_> {
     /// Returns `true` if the token repeats so that counting bytes or characters makes no difference.
     ///
     /// In Go, `.` matches a byte that is not UTF-8. The regex crate does so only in byte mode.
-    fn can_repeat_bytes(&self, place: usize) -> bool {
+    fn can_repeat_in_byte_mode(&self, place: usize) -> bool {
         let after = |distance: usize| self.tokens.get(place + distance).map(|(token, _)| token);
         match (after(1), after(2)) {
             (Some(Token::Repeat("*" | "*?")), Some(_)) => true,

@@ -116,11 +116,11 @@ impl Freeze {
     /// The labels are those of the changed service or zone. Nobody uses a waiver that they approved
     /// themselves.
     pub fn refuses(&self, labels: &Labels, risk: Risk, at: Timestamp, by: &str) -> bool {
-        self.refuses_with_waiver_filter(labels, risk, at, |waiver| waiver.approved_by != by)
+        self.refuses_change_with_waiver_filter(labels, risk, at, |waiver| waiver.approved_by != by)
     }
 
     /// Like [`Self::refuses`], where `is_usable` selects the waivers that count.
-    pub fn refuses_with_waiver_filter(
+    pub fn refuses_change_with_waiver_filter(
         &self,
         labels: &Labels,
         risk: Risk,

@@ -50,7 +50,7 @@ impl Effect {
     }
 
     /// Returns `true` if the effect can change or hold the answer of a service.
-    pub fn steers(self) -> bool {
+    pub fn affects_dns_answers(self) -> bool {
         matches!(self, Self::Drain | Self::HoldFailback | Self::Pause)
     }
 }

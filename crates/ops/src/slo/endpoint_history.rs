@@ -148,7 +148,7 @@ impl Trails {
     }
 
     /// Returns what precedes the names of a service's endpoints in the trails of a journey's SLO.
-    pub fn key_prefix(slo: &Slo, service: &ServiceId) -> String {
+    pub fn endpoint_name_prefix(slo: &Slo, service: &ServiceId) -> String {
         if *service == slo.service { String::new() } else { format!("{service}:") }
     }
 
@@ -165,8 +165,8 @@ impl Trails {
         }
         let step = |from: Timestamp| {
             let level = |id: &ServiceId| {
-                let trails = by_prefix.get(Self::key_prefix(slo, id).as_str())?;
-                Self::level_from_endpoint_histories(trails.iter().copied(), slo, from)
+                let trails = by_prefix.get(Self::endpoint_name_prefix(slo, id).as_str())?;
+                Self::outage_level_at(trails.iter().copied(), slo, from)
             };
             let best = journey.state(|id| level(id).or(Some(0)));
             let worst = journey.state(|id| level(id).or(Some(FULL_OUTAGE)));
@@ -218,10 +218,10 @@ impl Trails {
 
     /// Returns the level of outage at a time; `None` if nothing served has a verdict.
     fn level(&self, slo: &Slo, at: Timestamp) -> Option<u32> {
-        Self::level_from_endpoint_histories(self.endpoints.values(), slo, at)
+        Self::outage_level_at(self.endpoints.values(), slo, at)
     }
 
-    fn level_from_endpoint_histories<'a>(
+    fn outage_level_at<'a>(
         trails: impl Iterator<Item = &'a Trail>,
         slo: &Slo,
         at: Timestamp,

@@ -7,7 +7,7 @@ pub(super) fn describe_alert(key: &str) -> String {
 }
 
 /// Describes the key `{}/{team="db"}:{service="shop"}` by the labels that the alerts share.
-pub(super) fn describe_group(key: &str) -> String {
+pub(super) fn describe_alert_group(key: &str) -> String {
     match key.rsplit_once(":{").and_then(|(_route, labels)| labels.strip_suffix('}')) {
         Some("") => "the alerts of its route".to_owned(),
         Some(labels) => format!("alerts with {labels}"),
@@ -30,8 +30,8 @@ mod tests {
     #[test]
     fn a_group_is_described_without_its_route() {
         let key = r#"{}/{team="db"}:{service="shop"}"#;
-        assert_eq!(describe_group(key), r#"alerts with service="shop""#);
-        assert_eq!(describe_group("{}/{}:{}"), "the alerts of its route");
-        assert_eq!(describe_group("unknown"), "unknown");
+        assert_eq!(describe_alert_group(key), r#"alerts with service="shop""#);
+        assert_eq!(describe_alert_group("{}/{}:{}"), "the alerts of its route");
+        assert_eq!(describe_alert_group("unknown"), "unknown");
     }
 }

@@ -15,7 +15,7 @@ pub const NEEDS_UPGRADE: &str = "NEEDS_UPGRADE";
 
 /// What a failover, failback, drain or undrain does.
 #[derive(Debug)]
-pub struct Description {
+pub struct TrafficChangeDescription {
     pub goal: Goal,
     /// Completes "cannot …", such as `fail shop over to pool us`.
     pub action: String,
@@ -29,7 +29,7 @@ pub struct Description {
     pub dns: Vec<DnsChange>,
 }
 
-impl Description {
+impl TrafficChangeDescription {
     /// Describes an agent's response. Errors: it lacks the goal or the effects.
     pub fn of(id: &ServiceId, response: &pb::MoveTrafficResponse) -> Result<Self, Refusal> {
         let (goal, effects) =
@@ -80,7 +80,7 @@ impl Description {
     ///
     /// A dry run decides at the time of the last log entry. So in an idle cluster, it can miss that
     /// an override now ends sooner than requested.
-    pub fn needs_request(&self, now: &Situation, lasting: Option<Duration>) -> bool {
+    pub fn must_send_request(&self, now: &Situation, lasting: Option<Duration>) -> bool {
         let (standing, wanted) = match &self.goal {
             Goal::Failover(_) => (now.overrides.iter().find(|it| it.target.is_some()), lasting),
             Goal::Drain(scope) => {

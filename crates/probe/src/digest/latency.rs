@@ -65,13 +65,13 @@ impl LatencyHistory {
     }
 
     /// Returns whether each of the last probes passed, the oldest first.
-    pub(crate) fn results(&self) -> Vec<bool> {
+    pub(crate) fn recent_success_flags(&self) -> Vec<bool> {
         let results = self.lock().results;
         (0..results.ilog2()).rev().map(|bit| (results >> bit) & 1 == 1).collect()
     }
 
     /// Returns the start of the last probe that passed.
-    pub(crate) fn last_pass(&self) -> Option<Timestamp> {
+    pub(crate) fn last_success_time(&self) -> Option<Timestamp> {
         let minutes = self.lock();
         (minutes.count > 0).then_some(minutes.latest)
     }
@@ -124,7 +124,7 @@ mod tests {
         assert_eq!((from, &means[55..]), (at(44), &[0, 300, 0, 800, 0][..]));
         assert_eq!(history.read(at(161)).1[..2], [800, 0]);
         assert_eq!(history.read(at(162)).1, [0; MINUTES]);
-        assert_eq!(history.last_pass(), Some(at(102)));
+        assert_eq!(history.last_success_time(), Some(at(102)));
     }
 
     #[test]
@@ -132,10 +132,10 @@ mod tests {
         let history = LatencyHistory::default();
         let mut all: Vec<bool> = Vec::new();
         for number in 0..70 {
-            assert_eq!(history.results(), all[all.len().saturating_sub(30)..]);
+            assert_eq!(history.recent_success_flags(), all[all.len().saturating_sub(30)..]);
             all.push(number % 7 > 2);
             history.record_result(number % 7 > 2);
         }
-        assert_eq!(history.last_pass(), None);
+        assert_eq!(history.last_success_time(), None);
     }
 }

@@ -16,8 +16,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
 
-use self::progress::Position;
-pub(crate) use self::progress::Progress;
+use self::progress::ReplicationPosition;
+pub(crate) use self::progress::ReplicationTracker;
 use crate::attribution::{Step, Stop, failed, misconfigured};
 use crate::connect::broken;
 use crate::exchange::Stream;
@@ -37,10 +37,10 @@ enum Replication {
 }
 
 /// What a healthy server reports.
-struct Report {
+struct ReplicationReport {
     replication: Replication,
     /// Its position in each replication log that can be compared between servers.
-    positions: Vec<Position>,
+    positions: Vec<ReplicationPosition>,
 }
 
 pub(crate) async fn probe(
@@ -83,9 +83,9 @@ pub(crate) async fn probe(
 
 /// Records a primary's positions, or raises a standby's lag to the time by which it trails them.
 async fn track_replication_lag(
-    progress: &Progress,
+    progress: &ReplicationTracker,
     spec: &ProbeSpec,
-    report: Report,
+    report: ReplicationReport,
     asked: Instant,
     max_lag: Duration,
 ) -> Replication {

@@ -28,7 +28,7 @@ use hyper::header::{CONTENT_ENCODING, LOCATION};
 use hyper::{HeaderMap, StatusCode};
 use tokio::time::Instant;
 
-pub(crate) use self::body_budget::BodyBudget;
+pub(crate) use self::body_budget::BodyResourceLimiter;
 pub(crate) use self::cookies::CookieJar;
 use self::hop::Hop;
 pub(crate) use self::hop::usual_authority;

@@ -192,10 +192,10 @@ struct Stage {
 
 impl Stage {
     fn new(view: View, config: SchedulerConfig) -> Self {
-        Self::with_open_files(view, config, OPEN_FILES)
+        Self::with_open_file_limit(view, config, OPEN_FILES)
     }
 
-    fn with_open_files(view: View, config: SchedulerConfig, open_files: usize) -> Self {
+    fn with_open_file_limit(view: View, config: SchedulerConfig, open_files: usize) -> Self {
         let script = Arc::new(Script::default());
         *script.latency.lock().expect("nobody panics with it") = ms(1);
         let digest = Arc::new(Digest::new());
@@ -208,7 +208,7 @@ impl Stage {
         let (sender, receiver) = watch::channel(Arc::new(view));
         let scheduler =
             Scheduler::new(config, agent("n1"), script.clone(), clock(), digest.clone())
-                .with_open_files(open_files)
+                .with_open_file_limit(open_files)
                 .with_sentinels(reach.clone());
         let confirm = scheduler.confirm_handle();
         let cancel = CancellationToken::new();

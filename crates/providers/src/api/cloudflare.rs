@@ -114,7 +114,7 @@ impl Cloudflare {
     }
 
     async fn read_proxy_flags_by_patch(&self, changes: &mut [Change]) -> Result<(), Failure> {
-        let answer = self.send_batch(&Batch::from_no_op_patches(changes)).await?;
+        let answer = self.send_batch(&Batch::for_reading_proxy_flags(changes)).await?;
         copy_proxy_flags(&patched_records(&self.parse::<Value>(&answer)?), changes);
         Ok(())
     }
@@ -248,7 +248,7 @@ fn set_lowest_ttl(changes: &mut [Change], lowest: u32) {
 impl Batch {
     /// Creates a batch that returns the records which may have become proxied. It changes nothing,
     /// so it needs no fence.
-    fn from_no_op_patches(changes: &[Change]) -> Self {
+    fn for_reading_proxy_flags(changes: &[Change]) -> Self {
         let names = names_losing_unproxied_records(changes);
         let at_names = changes.iter().filter(|change| names.contains(&change.name));
         let ids = at_names.flat_map(|change| &change.before).flat_map(|set| set.values.values());
@@ -408,7 +408,7 @@ mod tests {
             Change { before: None, after, ..deletion("www.test", Kind::Cname) },
         ];
         let expected = json!({ "patches": [{ "id": "id of www.test" }], "posts": [] });
-        assert_eq!(json!(Batch::from_no_op_patches(&changes)), expected);
+        assert_eq!(json!(Batch::for_reading_proxy_flags(&changes)), expected);
         let record =
             json!({ "id": "A", "name": "www.test", "type": "A", "ttl": 1, "proxied": true });
         copy_proxy_flags(

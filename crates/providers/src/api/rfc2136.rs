@@ -138,19 +138,19 @@ impl Rfc2136 {
     /// Returns `true` if the server confirms that these names have only addresses, and `false` if
     /// it does not support the test. Errors: a name has other records.
     async fn names_hold_only_addresses(&self, names: &[&DnsName]) -> Result<bool, Failure> {
-        let mut tests = protected_type_checks(names)?;
+        let mut tests = build_protected_type_checks(names)?;
         let mut codes = Vec::new();
         while !tests.is_empty() {
             let next = tests.split_off(tests.len().saturating_sub(CONCURRENT_TESTS));
             let requests: Vec<_> = next.into_iter().map(|test| self.send_update(test)).collect();
             codes.extend(try_join_all(requests).await?);
         }
-        confirms_absence(&codes)
+        are_protected_types_absent(&codes)
     }
 
     /// Returns `true` if the zone is signed, so that these names must be cleared for a CNAME.
     /// Errors: the key may not do that.
-    async fn must_clear_for_cname(&self, names: &[&DnsName]) -> Result<bool, Failure> {
+    async fn must_clear_names_for_cname(&self, names: &[&DnsName]) -> Result<bool, Failure> {
         // A signed zone has also shown that the server obeys the prerequisite of the next request.
         if names.is_empty() || !self.is_zone_signed().await? {
             return Ok(false);
@@ -171,7 +171,7 @@ impl Rfc2136 {
     }
 
     /// Succeeds if each of these names has a CNAME.
-    async fn require_cnames(&self, names: &[&DnsName]) -> Result<(), Failure> {
+    async fn check_cnames_exist(&self, names: &[&DnsName]) -> Result<(), Failure> {
         let mut check = Message::query();
         for name in names {
             check.add_answer(whole_set(encode_name(name)?, RecordType::CNAME, DNSClass::ANY));
@@ -183,7 +183,7 @@ impl Rfc2136 {
     /// addresses are gone. If it is ignored again, the addresses are restored.
     async fn confirm(&self, changes: &[Change]) -> Result<(), Failure> {
         let names = new_cnames(changes);
-        if names.is_empty() || self.require_cnames(&names).await.is_ok() {
+        if names.is_empty() || self.check_cnames_exist(&names).await.is_ok() {
             return Ok(());
         }
         let mut result = Ok(());
@@ -191,7 +191,7 @@ impl Rfc2136 {
             // The prerequisites of both updates fail where the CNAME exists.
             let again = encode(&cname_retry_changes(changes, name))?;
             drop(self.update(again).await);
-            let Err(failure) = self.require_cnames(&[name]).await else { continue };
+            let Err(failure) = self.check_cnames_exist(&[name]).await else { continue };
             let restore = encode(&undo(changes, name))?;
             let why = match self.update(restore).await {
                 Ok(()) => format!(
@@ -290,7 +290,7 @@ fn protected_record_types() -> impl Iterator<Item = RecordType> {
 }
 
 /// Returns updates that change nothing, and require the absence of [`protected_record_types`] at these names.
-fn protected_type_checks(names: &[&DnsName]) -> Result<Vec<Message>, Failure> {
+fn build_protected_type_checks(names: &[&DnsName]) -> Result<Vec<Message>, Failure> {
     let mut absent = Vec::new();
     for name in names {
         let name = encode_name(name)?;
@@ -308,8 +308,8 @@ fn protected_type_checks(names: &[&DnsName]) -> Result<Vec<Message>, Failure> {
     Ok(tests)
 }
 
-/// Returns `true` if all [`protected_type_checks`] have passed. Errors: one has found a set.
-fn confirms_absence(codes: &[ResponseCode]) -> Result<bool, Failure> {
+/// Returns `true` if all [`build_protected_type_checks`] have passed. Errors: one has found a set.
+fn are_protected_types_absent(codes: &[ResponseCode]) -> Result<bool, Failure> {
     if codes.contains(&ResponseCode::YXRRSet) {
         return Err(Failure::failed(
             "the name has records of other types, so it cannot be a CNAME; remove them, or set \
@@ -491,14 +491,14 @@ impl Provider for Rfc2136 {
             sets.iter().filter_map(|(name, kind)| permission_test_deletion(name, *kind));
         update.authorities.extend(deletions);
         self.update(update).await?;
-        self.must_clear_for_cname(&names_changing_type(sets)).await.map(drop)
+        self.must_clear_names_for_cname(&names_changing_type(sets)).await.map(drop)
     }
 
     async fn write(&self, changes: &mut [Change]) -> Result<(), Failure> {
         let mut replaced = new_cnames(changes);
         replaced.retain(|name| changes.iter().any(|it| it.name == **name && it.before.is_some()));
         let has_only_addresses = self.names_hold_only_addresses(&replaced).await?;
-        let must_clear = has_only_addresses && self.must_clear_for_cname(&replaced).await?;
+        let must_clear = has_only_addresses && self.must_clear_names_for_cname(&replaced).await?;
         let update = if must_clear {
             encode_with_name_deletions(changes, &replaced)?
         } else {
@@ -566,7 +566,7 @@ mod tests {
     fn tests_for_other_types_change_nothing_and_fit_into_messages() {
         let name: DnsName = vec!["x".repeat(60); 4].join(".").parse().expect("a name");
         let mut types = Vec::new();
-        for test in protected_type_checks(&[&name]).expect("encodable") {
+        for test in build_protected_type_checks(&[&name]).expect("encodable") {
             assert!(test.authorities.is_empty());
             assert!(test.to_vec().expect("encodable").len() < 61_000);
             types.extend(test.answers.iter().map(|it| it.record_type()));
@@ -579,10 +579,10 @@ mod tests {
     #[test]
     fn an_unsupported_test_neither_permits_clearing_nor_stops_the_write() {
         use ResponseCode::{FormErr, NoError, NotImp, Refused, ServFail, YXRRSet};
-        assert_eq!(confirms_absence(&[NoError, NoError]), Ok(true));
+        assert_eq!(are_protected_types_absent(&[NoError, NoError]), Ok(true));
         for code in [FormErr, NotImp, Refused, ServFail] {
-            assert_eq!(confirms_absence(&[NoError, code]), Ok(false), "{code}");
-            assert!(confirms_absence(&[code, YXRRSet]).is_err(), "{code}");
+            assert_eq!(are_protected_types_absent(&[NoError, code]), Ok(false), "{code}");
+            assert!(are_protected_types_absent(&[code, YXRRSet]).is_err(), "{code}");
         }
     }
 

@@ -10,30 +10,30 @@ use holdfast_ops::resource::{DnsProvider, DnsProviderType};
 use holdfast_types::DnsName;
 use holdfast_types::spec::Address;
 
-use super::LayoutInputs;
+use super::RecordLayoutInputs;
 use super::routes::MAX_WEIGHTED_SETS;
-use crate::records::{Destination, Kind, RecordSet, Sets, Zone};
+use crate::records::{Destination, Kind, RecordSet, RecordSetsByKind, Zone};
 
 /// One name in its zone.
-pub(crate) struct Layout<'a> {
+pub(crate) struct RecordLayout<'a> {
     pub(crate) provider: &'a DnsProvider,
     pub(crate) zone: &'a Zone,
     pub(crate) name: &'a DnsName,
-    pub(crate) forms: &'a LayoutInputs,
+    pub(crate) forms: &'a RecordLayoutInputs,
 }
 
-impl Layout<'_> {
+impl RecordLayout<'_> {
     /// Returns the sets to write in place of plain ones; none if addresses are needed but unknown.
-    pub(crate) fn build_record_sets(&self, plain: &Sets) -> Sets {
+    pub(crate) fn build_record_sets(&self, plain: &RecordSetsByKind) -> RecordSetsByKind {
         let cname = plain.get(&Kind::Cname);
-        if let Some(aliases) = cname.and_then(|cname| self.aliases(cname)) {
+        if let Some(aliases) = cname.and_then(|cname| self.aliases_replacing_cname(cname)) {
             return aliases;
         }
         let must_flatten = cname.is_some() && !self.allows_cname();
         let mut sets = if must_flatten { self.forms.flattened.clone() } else { plain.clone() };
         for (kind, set) in &mut sets {
             if self.is_weighted() {
-                *set = self.weighted_values(*kind, set);
+                *set = self.weighted_record_set_from_plain(*kind, set);
             } else if self.is_proxied() {
                 set.is_proxied = true;
                 set.ttl = 0;
@@ -43,8 +43,12 @@ impl Layout<'_> {
     }
 
     /// Says how the arranged sets differ from Holdfast's own answers.
-    pub(crate) fn notes(&self, plain: &Sets, arranged: &Sets) -> Vec<String> {
-        let count = |kind: &Kind| self.forms.shares.get(kind).map_or(0, super::Shares::len);
+    pub(crate) fn notes(
+        &self,
+        plain: &RecordSetsByKind,
+        arranged: &RecordSetsByKind,
+    ) -> Vec<String> {
+        let count = |kind: &Kind| self.forms.shares.get(kind).map_or(0, super::TrafficShares::len);
         let is_alias = has_alias(arranged.values());
         let names_host = is_alias || arranged.contains_key(&Kind::Cname);
         let is_partial =
@@ -69,14 +73,17 @@ impl Layout<'_> {
         if self.forms.is_ttl_raised && !is_alias && !self.is_proxied() {
             notes.push("the TTL is raised to min_ttl".into());
         }
-        if is_alias && let Some(host) = self.hosts().find(|host| self.alias(host).is_none()) {
+        if is_alias
+            && let Some(host) =
+                self.endpoint_host_names().find(|host| self.alias_to_host(host).is_none())
+        {
             notes.push(format!("a failover to {host} replaces the alias; to keep one, add all hosts to `alias_zones`"));
         }
         notes
     }
 
     /// Returns why a failover to some endpoint could not be written, with the next step.
-    pub(crate) fn failover_obstacle(&self) -> Option<String> {
+    pub(crate) fn failover_unsupported_reason(&self) -> Option<String> {
         self.forms.endpoints.iter().find_map(|(address, ips)| {
             if self.is_cname(address) || self.is_alias(address) {
                 return None;
@@ -109,7 +116,7 @@ impl Layout<'_> {
     }
 
     /// Returns the host names of all endpoints.
-    pub(super) fn hosts(&self) -> impl Iterator<Item = &DnsName> {
+    pub(super) fn endpoint_host_names(&self) -> impl Iterator<Item = &DnsName> {
         self.forms.endpoints.iter().filter_map(|(address, _)| address.host_name())
     }
 
@@ -129,7 +136,7 @@ impl Layout<'_> {
 
     fn is_alias(&self, address: &Address) -> bool {
         !self.forms.always_flattens
-            && address.host_name().and_then(|host| self.alias(host)).is_some()
+            && address.host_name().and_then(|host| self.alias_to_host(host)).is_some()
     }
 
     fn is_cname(&self, address: &Address) -> bool {
@@ -155,7 +162,7 @@ pub(super) fn address_record_kind(ip: IpAddr) -> Kind {
 
 /// Returns `true` if an alias gets traffic.
 fn has_alias<'a>(sets: impl Iterator<Item = &'a RecordSet>) -> bool {
-    let mut used = sets.flat_map(|set| &set.routes).filter(|route| route.share() > 0);
+    let mut used = sets.flat_map(|set| &set.routes).filter(|route| route.effective_weight() > 0);
     used.any(|route| matches!(route.destination, Destination::Alias { .. }))
 }
 

@@ -6,26 +6,27 @@ use data_encoding::HEXLOWER;
 use holdfast_types::DnsName;
 use sha2::{Digest as _, Sha256};
 
-use super::Shares;
-use super::layout::{Layout, address_record_kind};
-use crate::records::{Destination, Kind, RecordSet, Route, Sets, Weight};
+use super::TrafficShares;
+use super::layout::{RecordLayout, address_record_kind};
+use crate::records::{Destination, Kind, RecordSet, RecordSetsByKind, Route, Weight};
 
 /// Route 53's limit on weighted sets of one name and type.
 pub(super) const MAX_WEIGHTED_SETS: usize = 100;
 /// Start of the set identifiers that Holdfast chooses.
 const IDENTIFIER_PREFIX: &str = "holdfast-";
 
-impl Layout<'_> {
+impl RecordLayout<'_> {
     /// Returns the aliases that replace a CNAME; `None` unless every hosted zone is known.
-    pub(super) fn aliases(&self, cname: &RecordSet) -> Option<Sets> {
+    pub(super) fn aliases_replacing_cname(&self, cname: &RecordSet) -> Option<RecordSetsByKind> {
         let mut served = Vec::new();
         for (value, share) in self.traffic_shares(Kind::Cname, cname) {
-            let host = self.hosts().find(|host| host.as_str() == value)?;
-            served.push((host, self.alias(host)?, share));
+            let host = self.endpoint_host_names().find(|host| host.as_str() == value)?;
+            served.push((host, self.alias_to_host(host)?, share));
         }
-        let mut sets = Sets::new();
+        let mut sets = RecordSetsByKind::new();
         for kind in [Kind::A, Kind::Aaaa] {
-            let aliases = served.iter().filter(|(host, ..)| self.has_family(host, kind));
+            let aliases =
+                served.iter().filter(|(host, ..)| self.host_has_address_family(host, kind));
             let aliases: Vec<_> =
                 aliases.map(|(_, alias, share)| (alias.clone(), *share)).collect();
             let Some((first, _)) = aliases.first() else { continue };
@@ -43,7 +44,11 @@ impl Layout<'_> {
     }
 
     /// Returns a weighted set for each served value.
-    pub(super) fn weighted_values(&self, kind: Kind, plain: &RecordSet) -> RecordSet {
+    pub(super) fn weighted_record_set_from_plain(
+        &self,
+        kind: Kind,
+        plain: &RecordSet,
+    ) -> RecordSet {
         let destination = |value| Destination::Values { ttl: plain.ttl, values: vec![value] };
         let shares = self.traffic_shares(kind, plain).into_iter();
         self.weighted_record_set(
@@ -53,7 +58,7 @@ impl Layout<'_> {
     }
 
     /// Returns the alias to a host that the name already has, or else one from `alias_zones`.
-    pub(super) fn alias(&self, host: &DnsName) -> Option<Destination> {
+    pub(super) fn alias_to_host(&self, host: &DnsName) -> Option<Destination> {
         let present =
             self.existing_alias(host, Kind::A).or_else(|| self.existing_alias(host, Kind::Aaaa));
         let mut present = present.cloned();
@@ -85,7 +90,7 @@ impl Layout<'_> {
     }
 
     /// Returns `true` if a host gets an alias of this type. An unresolved host is taken for IPv4.
-    fn has_family(&self, host: &DnsName, kind: Kind) -> bool {
+    fn host_has_address_family(&self, host: &DnsName, kind: Kind) -> bool {
         let endpoint = self.forms.endpoints.iter().find(|(it, _)| it.host_name() == Some(host));
         let ips = endpoint.map(|(_, ips)| ips.as_slice()).unwrap_or_default();
         ips.iter().any(|ip| address_record_kind(*ip) == kind)
@@ -93,7 +98,7 @@ impl Layout<'_> {
             || self.existing_alias(host, kind).is_some()
     }
 
-    fn traffic_shares(&self, kind: Kind, plain: &RecordSet) -> Shares {
+    fn traffic_shares(&self, kind: Kind, plain: &RecordSet) -> TrafficShares {
         match self.forms.shares.get(&kind) {
             Some(shares) if self.is_weighted() => shares.clone(),
             _ => plain.values.keys().map(|value| (value.clone(), 1)).collect(),
@@ -125,7 +130,7 @@ impl Layout<'_> {
                     .iter()
                     .any(|it| it.destination.values(kind) == route.destination.values(kind))
             };
-            routes.retain(|route| route.share() > 0 || is_present(route));
+            routes.retain(|route| route.effective_weight() > 0 || is_present(route));
         }
         RecordSet::from_routes(kind, routes)
     }
@@ -135,10 +140,12 @@ impl Layout<'_> {
     /// They preserve their hosted zone ids, which Route 53 checks before a failover needs them.
     /// Targets in the same zone are left out: if one were deleted, every write would be rejected.
     fn standby_aliases(&self, kind: Kind) -> impl Iterator<Item = Destination> {
-        self.hosts()
+        self.endpoint_host_names()
             .filter(move |_| kind != Kind::Cname && !self.forms.always_flattens)
-            .filter(move |host| !host.is_within(&self.provider.zone) && self.has_family(host, kind))
-            .filter_map(move |host| self.alias(host))
+            .filter(move |host| {
+                !host.is_within(&self.provider.zone) && self.host_has_address_family(host, kind)
+            })
+            .filter_map(move |host| self.alias_to_host(host))
     }
 
     /// Returns the identifier that a person gave to this destination, or one derived from it.
@@ -156,7 +163,10 @@ impl Layout<'_> {
 
 /// Returns the set of the routes that have a positive weight.
 fn serving_record_set(kind: Kind, routes: &[Route]) -> RecordSet {
-    RecordSet::from_routes(kind, routes.iter().filter(|route| route.share() > 0).cloned().collect())
+    RecordSet::from_routes(
+        kind,
+        routes.iter().filter(|route| route.effective_weight() > 0).cloned().collect(),
+    )
 }
 
 /// Scales a share to a weight from 1 to 255. It is exact if the largest share fits.

@@ -9,10 +9,10 @@ use tokio::time::Instant;
 use super::pace::Backoff;
 use super::schedule::Schedule;
 use crate::api::Failure;
-use crate::desired::{Desired, Layout, Target};
+use crate::desired::{Desired, RecordLayout, Target};
 use crate::ownership::Owner;
 use crate::plan::Plan;
-use crate::records::{Change, Kind, Sets};
+use crate::records::{Change, Kind, RecordSetsByKind};
 use crate::status::NameState;
 
 const PAUSED: &str = "its records were changed outside Holdfast, and stay while automation is \
@@ -23,7 +23,7 @@ pub(super) struct Entry {
     pub(super) plan: Plan,
     /// Since when it has been behind.
     pub(super) since: Instant,
-    pub(super) progress: Progress,
+    pub(super) progress: DeliveryProgress,
     pub(super) tier: u8,
     /// Most names in its next batch. Failures halve it, until the name at fault is alone.
     pub(super) batch_limit: usize,
@@ -33,7 +33,7 @@ pub(super) struct Entry {
 
 /// Whether the provider has had the decision for a name, from the most urgent case to the least.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Progress {
+pub(super) enum DeliveryProgress {
     /// The decision moves traffic, and has not been found at the provider.
     Moved,
     /// It is among the last decisions of a former leader, and may be unwritten.
@@ -44,21 +44,28 @@ pub(super) enum Progress {
 }
 
 impl Entry {
-    pub(super) fn is_unread(&self) -> bool {
+    pub(super) fn needs_provider_read(&self) -> bool {
         self.plan.state == NameState::Pending && self.plan.changes.is_empty()
     }
 
     pub(super) fn is_drift(&self) -> bool {
-        self.progress == Progress::Delivered && !self.plan.claims && moves_traffic(&self.plan)
+        self.progress == DeliveryProgress::Delivered
+            && !self.plan.claims
+            && moves_traffic(&self.plan)
     }
 
     pub(super) fn is_failover(&self) -> bool {
-        self.progress != Progress::Delivered && !self.plan.claims && moves_traffic(&self.plan)
+        self.progress != DeliveryProgress::Delivered
+            && !self.plan.claims
+            && moves_traffic(&self.plan)
     }
 
     /// Returns why the provider does not accept the name, once it has failed repeatedly.
     pub(super) fn rejection(&self) -> Option<&Failure> {
-        self.failures.series().filter(|_| self.failures.count() > 1).map(|series| &series.last)
+        self.failures
+            .failure_series()
+            .filter(|_| self.failures.count() > 1)
+            .map(|series| &series.last)
     }
 }
 
@@ -67,18 +74,18 @@ impl Schedule<'_> {
     pub(super) fn follow(&mut self, newest: Desired) {
         let before = std::mem::replace(&mut self.desired, newest.clone());
         if before.names.is_empty() {
-            self.infer_unwritten_names();
+            self.infer_delivery_progress();
         }
         for (name, old, new) in before.names.differences(&newest.names) {
             if new.is_none() {
                 self.progress.remove(name);
                 self.proxied.remove(name);
             } else if old.zip(new).is_some_and(|(old, new)| self.is_traffic_move(name, old, new)) {
-                self.progress.insert(name.clone(), Progress::Moved);
-                self.writes.shorten();
-                self.lookups.shorten();
-                self.pages.shorten();
-                self.mirror.permit_lookup(&self.owner.fence);
+                self.progress.insert(name.clone(), DeliveryProgress::Moved);
+                self.writes.shorten_pause();
+                self.lookups.shorten_pause();
+                self.pages.shorten_pause();
+                self.mirror.cancel_lookup_deferral(&self.owner.fence);
             }
             if let Some(entry) = self.entries.get_mut(name) {
                 // The provider may accept the new records.
@@ -96,8 +103,10 @@ impl Schedule<'_> {
     /// Returns `true` if two targets send clients to different endpoints, or in different shares.
     fn is_traffic_move(&self, name: &DnsName, old: &Target, new: &Target) -> bool {
         let arrange = |target: &Target| {
-            let Target::Records { sets, forms, .. } = target else { return Sets::new() };
-            Layout { provider: self.spec, zone: &self.mirror.zone, name, forms }
+            let Target::Records { sets, forms, .. } = target else {
+                return RecordSetsByKind::new();
+            };
+            RecordLayout { provider: self.spec, zone: &self.mirror.zone, name, forms }
                 .build_record_sets(sets)
         };
         let old = arrange(old);
@@ -107,13 +116,13 @@ impl Schedule<'_> {
     }
 
     /// Infers from the replicated state what other leaders have left unwritten.
-    pub(super) fn infer_unwritten_names(&mut self) {
-        self.progress.retain(|_, progress| *progress == Progress::Moved);
+    pub(super) fn infer_delivery_progress(&mut self) {
+        self.progress.retain(|_, progress| *progress == DeliveryProgress::Moved);
         let decisions = &self.desired.decisions;
-        let moved = decisions.moved().map(|name| (name, Progress::Moved));
+        let moved = decisions.moved().map(|name| (name, DeliveryProgress::Moved));
         let inherited =
-            decisions.latest_undelivered_names().map(|name| (name, Progress::Inherited));
-        let delivered = decisions.delivered_names().map(|name| (name, Progress::Delivered));
+            decisions.latest_undelivered_names().map(|name| (name, DeliveryProgress::Inherited));
+        let delivered = decisions.delivered_names().map(|name| (name, DeliveryProgress::Delivered));
         for (name, progress) in moved.chain(inherited).chain(delivered) {
             if self.desired.names.contains_key(name) {
                 self.progress.entry(name.clone()).or_insert(progress);
@@ -152,7 +161,7 @@ impl Schedule<'_> {
             None if self.owner.owns(&self.mirror.zone, name) => Plan::orphaned(name),
             None => return drop(self.outcomes.remove(name)),
         };
-        let progress = self.progress.get(name).copied().unwrap_or(Progress::Unknown);
+        let progress = self.progress.get(name).copied().unwrap_or(DeliveryProgress::Unknown);
         let tier = self.desired.decisions.tier(name);
         let entry = match former {
             Some(former) if plan.state.is_behind() => Entry { plan, progress, tier, ..former },
@@ -191,11 +200,11 @@ impl Schedule<'_> {
     fn plan_changes_for_name(&mut self, name: &DnsName, target: &Target) -> Plan {
         let zone = self.are_records_known(name).then_some(&self.mirror.zone);
         let mut plan = Plan::of(self.spec, &self.owner, zone, name, target);
-        if plan.state.is_accepted() {
-            self.progress.insert(name.clone(), Progress::Delivered);
+        if plan.state.has_desired_records() {
+            self.progress.insert(name.clone(), DeliveryProgress::Delivered);
             self.permissions
                 .queue_check(name, target.record_kinds(self.spec, &self.mirror.zone, name));
-            if let Some(why) = self.permissions.denial(name) {
+            if let Some(why) = self.permissions.denial_reason(name) {
                 plan.state = NameState::Unready;
                 plan.note = format!("the provider would not accept a failover: {why}");
                 plan.obstacle = Some(plan.note.clone());
@@ -206,7 +215,7 @@ impl Schedule<'_> {
                 plan.state = NameState::Unchecked;
             }
         } else if self.desired.decisions.is_paused(name)
-            && self.progress.get(name) == Some(&Progress::Delivered)
+            && self.progress.get(name) == Some(&DeliveryProgress::Delivered)
             && moves_traffic(&plan)
             && !plan.claims
             && Kind::MANAGED.into_iter().any(|kind| self.mirror.zone.get(name, kind).is_some())

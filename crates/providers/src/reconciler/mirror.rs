@@ -84,7 +84,7 @@ impl ZoneMirror {
     }
 
     /// Undoes [`Self::defer_to_next_scan`].
-    pub(super) fn permit_lookup(&mut self, name: &DnsName) {
+    pub(super) fn cancel_lookup_deferral(&mut self, name: &DnsName) {
         if self.record_freshness(name) == RecordFreshness::NeedsScan {
             self.exceptions.insert(name.clone(), RecordFreshness::Unread);
         }

@@ -22,14 +22,14 @@ const MAX_REJECTION_PAUSE: Duration = Duration::from_secs(30);
 const DECISION_PAUSE: Duration = Duration::from_secs(2);
 
 /// Limits the average rate to one request per gap, and permits short bursts.
-pub(super) struct Pace {
+pub(super) struct RateLimiter {
     gap: Duration,
     /// When the next request would be due if there had been no burst.
     due_without_burst_at: Instant,
     earliest: Instant,
 }
 
-impl Pace {
+impl RateLimiter {
     pub(super) fn new(gap: Duration, now: Instant) -> Self {
         Self { gap, due_without_burst_at: now, earliest: now }
     }
@@ -78,9 +78,9 @@ pub(super) struct FailureSeries {
 impl Backoff {
     pub(super) fn fail(&mut self, failure: Failure) {
         let now = Instant::now();
-        let since = self.series().map_or(now, |series| series.since);
+        let since = self.failure_series().map_or(now, |series| series.since);
         let count = self.count().saturating_add(1);
-        let mut rejections = self.series().map_or(0, |series| series.rejections);
+        let mut rejections = self.failure_series().map_or(0, |series| series.rejections);
         let pause = if failure.is_rejection() {
             // The first rejection may only mean that the records had changed since they were read.
             rejections = rejections.saturating_add(1);
@@ -97,22 +97,22 @@ impl Backoff {
     }
 
     /// Shortens the current pause for a new decision.
-    pub(super) fn shorten(&mut self) {
+    pub(super) fn shorten_pause(&mut self) {
         if let Some(series) = &mut self.0 {
             series.pause = series.pause.min(DECISION_PAUSE);
         }
     }
 
-    pub(super) fn series(&self) -> Option<&FailureSeries> {
+    pub(super) fn failure_series(&self) -> Option<&FailureSeries> {
         self.0.as_ref()
     }
 
     pub(super) fn count(&self) -> u32 {
-        self.series().map_or(0, |series| series.count)
+        self.failure_series().map_or(0, |series| series.count)
     }
 
     pub(super) fn retry_at(&self) -> Option<Instant> {
-        self.series().map(|series| series.last_at + series.pause)
+        self.failure_series().map(|series| series.last_at + series.pause)
     }
 
     pub(super) fn is_over(&self, now: Instant) -> bool {

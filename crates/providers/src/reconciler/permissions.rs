@@ -7,7 +7,7 @@ use holdfast_types::DnsName;
 use crate::records::Kind;
 
 #[derive(Default)]
-pub(super) struct Permissions {
+pub(super) struct PermissionChecks {
     /// The record types that each name of the current round needs.
     kinds: BTreeMap<DnsName, BTreeSet<Kind>>,
     queue: BTreeSet<DnsName>,
@@ -18,7 +18,7 @@ pub(super) struct Permissions {
     denials: BTreeMap<DnsName, String>,
 }
 
-impl Permissions {
+impl PermissionChecks {
     /// Queues a name, unless this round has covered these types.
     pub(super) fn queue_check(&mut self, name: &DnsName, kinds: BTreeSet<Kind>) {
         if self.kinds.get(name) != Some(&kinds) {
@@ -31,15 +31,15 @@ impl Permissions {
     }
 
     /// Starts a new round if the last one is complete.
-    pub(super) fn start_round(&mut self) {
-        if !self.is_due() {
+    pub(super) fn start_check_round(&mut self) {
+        if !self.has_pending_checks() {
             self.denials.retain(|name, _| self.kinds.contains_key(name));
             self.checked.retain(|name, _| self.kinds.contains_key(name));
             self.kinds.clear();
         }
     }
 
-    pub(super) fn is_due(&self) -> bool {
+    pub(super) fn has_pending_checks(&self) -> bool {
         !self.queue.is_empty() || !self.groups.is_empty()
     }
 
@@ -77,7 +77,7 @@ impl Permissions {
         names
     }
 
-    pub(super) fn denial(&self, name: &DnsName) -> Option<&String> {
+    pub(super) fn denial_reason(&self, name: &DnsName) -> Option<&String> {
         self.denials.get(name)
     }
 

@@ -6,11 +6,11 @@ use holdfast_failover::delivery::{DeliveryProblem, DeliveryReport, LagCause};
 use holdfast_types::DnsName;
 use holdfast_types::spec::Address;
 
-use super::backlog::{Entry, Progress, moves_traffic};
+use super::backlog::{DeliveryProgress, Entry, moves_traffic};
 use super::pace::Backoff;
 use super::schedule::Schedule;
 use crate::api::{Failure, FailureKind};
-use crate::delivery::{Outcome, Outcomes};
+use crate::delivery::{DeliveryOutcomes, Outcome};
 use crate::plan::cuts;
 use crate::records::Kind;
 use crate::status::{NameState, NameStatus, Status};
@@ -24,11 +24,15 @@ impl Schedule<'_> {
         let others = || self.entries.iter().filter(|(_, it)| !last.contains(&it.plan.state));
         let with = |state| self.entries.iter().filter(move |(_, it)| it.plan.state == state);
         let listed = others().chain(last.into_iter().flat_map(with));
-        let failing =
-            || [&self.writes, &self.pages, &self.lookups].into_iter().filter_map(Backoff::series);
+        let failing = || {
+            [&self.writes, &self.pages, &self.lookups]
+                .into_iter()
+                .filter_map(Backoff::failure_series)
+        };
         let behind = self.entries.values().filter(|entry| entry.plan.state.is_behind());
         // A delivered name that a new leader has yet to read is not behind.
-        let behind = behind.filter(|it| !it.is_unread() || it.progress != Progress::Delivered);
+        let behind = behind
+            .filter(|it| !it.needs_provider_read() || it.progress != DeliveryProgress::Delivered);
         let since = behind.map(|entry| entry.since).chain(failing().map(|it| it.since)).min();
         let lasting = failing().find(|series| {
             series.since.elapsed() >= REPORT_AFTER
@@ -42,12 +46,12 @@ impl Schedule<'_> {
             behind_since: since.filter(|_| !self.spec.dry_run),
             problem: failing()
                 .next()
-                .or(self.checks.series())
+                .or(self.checks.failure_series())
                 .map(|series| series.last.why.clone()),
             scanned_at: self.mirror.last_scan.map(|scan| scan.ended_at),
             drift: self.drift,
             names: listed.take(Status::MOST_NAMES).map(|(name, it)| it.status(name)).collect(),
-            outcomes: Outcomes {
+            outcomes: DeliveryOutcomes {
                 position: self.desired.position,
                 is_fenced: self.fence.is_held,
                 is_working: failing().next().is_none(),
@@ -59,7 +63,7 @@ impl Schedule<'_> {
 
     pub(super) fn record_outcome(&mut self, name: &DnsName, entry: &Entry) {
         let former = self.outcomes.get(name);
-        if former.is_none() && entry.is_unread() {
+        if former.is_none() && entry.needs_provider_read() {
             return;
         }
         let plan = &entry.plan;
@@ -71,7 +75,7 @@ impl Schedule<'_> {
         let may_differ = lag.is_some() || moves_traffic(plan);
         let found = if may_differ { self.addresses_for_name(name) } else { Vec::new() };
         let outcome = Outcome {
-            is_accepted: plan.state.is_accepted(),
+            is_accepted: plan.state.has_desired_records(),
             lag,
             obstacle: plan.obstacle.clone(),
             is_checked: self.permissions.is_checked(name),

@@ -11,9 +11,9 @@ use std::collections::BTreeSet;
 use holdfast_types::DnsName;
 use tokio::time::Instant;
 
-use super::backlog::{Progress, name_and_ownership_marker};
+use super::backlog::{DeliveryProgress, name_and_ownership_marker};
 use super::mirror::ZoneMirror;
-use super::schedule::{ATTEMPTS, Batch, Fence, Schedule};
+use super::schedule::{ATTEMPTS, Batch, FenceRecordState, Schedule};
 use crate::api::{Failure, FailureKind, Found, Page};
 use crate::ownership::Owner;
 use crate::records::{Change, Record};
@@ -174,20 +174,20 @@ impl Schedule<'_> {
                 self.mirror = ZoneMirror::default();
                 self.mirror.replace(&name, &found.records);
                 if knew_names {
-                    self.infer_unwritten_names();
+                    self.infer_delivery_progress();
                     self.plan_all_names();
                 }
             }
             return;
         }
-        self.store_lookup(&name, names, found.names, &found.records);
+        self.store_looked_up_records(&name, names, found.names, &found.records);
         if self.limits.reads_ahead {
-            self.store_other_names_on_page(&found.records);
+            self.resolve_pending_lookups_from_page(&found.records);
         }
     }
 
     /// Stores the first `complete` of the `names` that were looked up for a service's name.
-    fn store_lookup(
+    fn store_looked_up_records(
         &mut self,
         name: &DnsName,
         names: &[DnsName],
@@ -206,7 +206,7 @@ impl Schedule<'_> {
     }
 
     /// Stores the other waiting names that are on a page together with their markers.
-    fn store_other_names_on_page(&mut self, page: &[Record]) {
+    fn resolve_pending_lookups_from_page(&mut self, page: &[Record]) {
         // The records of the last name may continue on the next page.
         let Some(last) = page.last() else { return };
         let complete: BTreeSet<_> =
@@ -215,7 +215,7 @@ impl Schedule<'_> {
             let is_waiting = self.entries.get(name).is_some_and(|it| self.awaits_lookup(name, it));
             if is_waiting && name_and_ownership_marker(name).all(|one| complete.contains(&one)) {
                 let names: Vec<_> = name_and_ownership_marker(name).collect();
-                self.store_lookup(name, &names, names.len(), page);
+                self.store_looked_up_records(name, &names, names.len(), page);
             }
         }
     }
@@ -237,7 +237,7 @@ impl Schedule<'_> {
             return FenceWriter::AnotherWriter;
         }
         for (name, failure) in &names {
-            self.progress.insert(name.clone(), Progress::Moved);
+            self.progress.insert(name.clone(), DeliveryProgress::Moved);
             self.invalidate(name);
             // This ends once the name is found in sync. Otherwise it prevents a write loop.
             self.back_off_name(name, failure);
@@ -248,7 +248,7 @@ impl Schedule<'_> {
     /// Continues from the fence in the mirror, whose value has changed.
     fn reset_fence(&mut self, is_held: bool) {
         let record = self.owner.fence_in(&self.mirror.zone).cloned();
-        self.fence = Fence { record, is_held, ..Fence::default() };
+        self.fence = FenceRecordState { record, is_held, ..FenceRecordState::default() };
         if is_held {
             self.writes.reset();
             if std::mem::take(&mut self.may_scan_be_inconsistent) {
@@ -265,9 +265,9 @@ impl Schedule<'_> {
         match self.mirror.add_page(page, &self.spec.zone) {
             Ok(true) => self.scanned(),
             Ok(false) => {
-                self.mirror.permit_lookup(&self.owner.fence);
+                self.mirror.cancel_lookup_deferral(&self.owner.fence);
                 // A rejection counts until the scan is complete, because a later page may cause it.
-                if !self.pages.series().is_some_and(|series| series.last.is_rejection()) {
+                if !self.pages.failure_series().is_some_and(|series| series.last.is_rejection()) {
                     self.pages.reset();
                 }
             }
@@ -299,10 +299,10 @@ impl Schedule<'_> {
             self.mirror.is_current(&self.owner.fence).then(|| self.detect_fence_writer());
         self.may_scan_be_inconsistent = advanced_by == Some(FenceWriter::AnotherWriter);
         if self.may_scan_be_inconsistent {
-            self.infer_unwritten_names();
+            self.infer_delivery_progress();
         }
         self.fence.needs_test = true;
-        self.permissions.start_round();
+        self.permissions.start_check_round();
         for name in self.plan_all_names() {
             if advanced_by == Some(FenceWriter::Nobody) {
                 self.drift += 1;

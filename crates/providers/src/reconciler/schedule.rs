@@ -17,10 +17,10 @@ use holdfast_types::DnsName;
 use holdfast_types::shared_map::SharedMap;
 use tokio::time::Instant;
 
-use super::backlog::{Entry, Progress, name_and_ownership_marker};
+use super::backlog::{DeliveryProgress, Entry, name_and_ownership_marker};
 use super::mirror::{RecordFreshness, ZoneMirror};
-use super::pace::{Backoff, Pace};
-use super::permissions::Permissions;
+use super::pace::{Backoff, RateLimiter};
+use super::permissions::PermissionChecks;
 use crate::api::{Cursor, Failure, Limits, listing_order};
 use crate::delivery::Outcome;
 use crate::desired::Desired;
@@ -62,7 +62,7 @@ pub(super) struct Batch {
 
 /// What is known about the fence.
 #[derive(Default)]
-pub(super) struct Fence {
+pub(super) struct FenceRecordState {
     /// The record as it was last read or written.
     pub(super) record: Option<RecordSet>,
     /// `true` if this reconciler has advanced it, and no earlier write can still succeed.
@@ -84,11 +84,11 @@ pub(super) struct Schedule<'a> {
     pub(super) limits: Limits,
     pub(super) desired: Desired,
     pub(super) mirror: ZoneMirror,
-    pub(super) fence: Fence,
+    pub(super) fence: FenceRecordState,
     pub(super) entries: BTreeMap<DnsName, Entry>,
-    pub(super) progress: BTreeMap<DnsName, Progress>,
+    pub(super) progress: BTreeMap<DnsName, DeliveryProgress>,
     pub(super) outcomes: SharedMap<DnsName, Outcome>,
-    pub(super) permissions: Permissions,
+    pub(super) permissions: PermissionChecks,
     /// Whether each name at Cloudflare was proxied when it last had records.
     pub(super) proxied: BTreeMap<DnsName, bool>,
     /// The names of a failed batch. They are at fault if a write of the fence alone succeeds.
@@ -99,7 +99,7 @@ pub(super) struct Schedule<'a> {
     /// Number of successful requests since the last page was requested.
     pub(super) overtakes: u32,
     pub(super) drift: u64,
-    pub(super) pace: Pace,
+    pub(super) pace: RateLimiter,
     pub(super) writes: Backoff,
     pub(super) lookups: Backoff,
     pub(super) pages: Backoff,
@@ -115,18 +115,18 @@ impl<'a> Schedule<'a> {
             limits,
             desired: Desired::default(),
             mirror: ZoneMirror::default(),
-            fence: Fence::default(),
+            fence: FenceRecordState::default(),
             entries: BTreeMap::new(),
             progress: BTreeMap::new(),
             outcomes: SharedMap::new(),
-            permissions: Permissions::default(),
+            permissions: PermissionChecks::default(),
             proxied: BTreeMap::new(),
             suspects: None,
             scan_at: now,
             may_scan_be_inconsistent: false,
             overtakes: 0,
             drift: 0,
-            pace: Pace::new(limits.gap, now),
+            pace: RateLimiter::new(limits.gap, now),
             writes: Backoff::default(),
             lookups: Backoff::default(),
             pages: Backoff::default(),
@@ -167,7 +167,7 @@ impl<'a> Schedule<'a> {
             return Some(Step::List(self.mirror.request_page(now)));
         }
         let can_write = self.fence.is_held && self.writes.count() == 0;
-        (is_idle && can_write && self.checks.is_over(now) && self.permissions.is_due())
+        (is_idle && can_write && self.checks.is_over(now) && self.permissions.has_pending_checks())
             .then(|| Step::Check(self.next_permission_check()))
     }
 
@@ -201,7 +201,7 @@ impl<'a> Schedule<'a> {
             return !relies_on_lookups;
         }
         let awaits_scan = |entry: &Entry| {
-            entry.is_unread() && !relies_on_lookups
+            entry.needs_provider_read() && !relies_on_lookups
                 || entry.plan.claims && !self.spec.dry_run && !self.may_claim(entry, now)
         };
         self.scan_at <= now
@@ -236,15 +236,15 @@ impl<'a> Schedule<'a> {
     }
 
     pub(super) fn awaits_lookup(&self, name: &DnsName, entry: &Entry) -> bool {
-        entry.is_unread()
-            && entry.progress != Progress::Delivered
+        entry.needs_provider_read()
+            && entry.progress != DeliveryProgress::Delivered
             && self.mirror.record_freshness(name) != RecordFreshness::NeedsScan
     }
 
     /// Returns `true` for a failover whose lookup reads ahead. Such lookups, in listing order, are
     /// a scan that skips every page without a failover, so their number needs no limit.
     fn is_lookup_faster_than_scan(&self, name: &DnsName) -> bool {
-        self.limits.reads_ahead && self.progress.get(name) == Some(&Progress::Moved)
+        self.limits.reads_ahead && self.progress.get(name) == Some(&DeliveryProgress::Moved)
     }
 
     fn is_scan_stalled(&self, now: Instant) -> bool {

@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use self::memory::{Fault, GAP, Memory};
 use super::*;
-use crate::desired::{LayoutInputs, Position, Target};
+use crate::desired::{Position, RecordLayoutInputs, Target};
 use crate::hold::Hold;
 use crate::ownership::stamp;
 use crate::records::{Feature, Kind, RecordSet};
@@ -41,8 +41,12 @@ fn address(memory: &Memory, label: &str) -> String {
 fn decide(desired: &mut Desired, label: &str, value: &str) {
     let kind = if value.ends_with(".test") { Kind::Cname } else { Kind::A };
     let sets = [(kind, RecordSet::new(30, [value.to_owned()]))].into();
-    let target =
-        Target::Records { sets, note: String::new(), hold: None, forms: LayoutInputs::default() };
+    let target = Target::Records {
+        sets,
+        note: String::new(),
+        hold: None,
+        forms: RecordLayoutInputs::default(),
+    };
     desired.names.insert(name(label), Arc::new(target));
     desired.position.index += 1;
 }
@@ -298,7 +302,7 @@ async fn an_unconfirmed_answer_creates_a_name_or_changes_a_ttl_but_moves_no_traf
         sets,
         note: String::new(),
         hold,
-        forms: LayoutInputs::default(),
+        forms: RecordLayoutInputs::default(),
     });
     let labels = ["shop", "adopted", "new", "same"];
     leader.desired.send_modify(|desired| {
@@ -361,7 +365,7 @@ async fn a_deletion_between_two_pages_hides_no_record() {
             sets,
             note: String::new(),
             hold: None,
-            forms: LayoutInputs::default(),
+            forms: RecordLayoutInputs::default(),
         });
         leader.desired.send_modify(|desired| drop(desired.names.insert(name("a"), target)));
         sleep(Duration::from_millis(700)).await;

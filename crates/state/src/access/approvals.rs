@@ -198,7 +198,8 @@ impl ApprovalRequest {
                 "only a person can decide request {}, not a service account or a token",
                 self.id
             )
-        } else if rights.same_person_rule().resembles_actor(&actor.name, &self.requester) {
+        } else if rights.user_identity_matcher().resembles_actor_name(&actor.name, &self.requester)
+        {
             format!("{} cannot be the second person for their own request {}", actor.name, self.id)
         } else {
             return rights.require(actor, &self.permission);

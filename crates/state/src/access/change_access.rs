@@ -153,7 +153,12 @@ impl State {
                 request.id
             ),
         };
-        if self.index.rights.same_person_rule().may_control_actor(&request.by, actor) {
+        if self
+            .index
+            .rights
+            .user_identity_matcher()
+            .may_be_actor_or_token_issuer(&request.by, actor)
+        {
             return Err(denied(format!("{} cannot approve their own request", actor.name)));
         }
         let all = &self.index.rights;

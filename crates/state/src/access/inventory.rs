@@ -136,7 +136,7 @@ impl Credentials {
         }
         self.certificates.retain(|_, one| !untrusted.contains(&one.root));
         self.remove_revoked_certificates();
-        for serial in self.serials_over_limit(now) {
+        for serial in self.certificate_serials_to_evict(now) {
             self.certificates.remove(&serial);
         }
     }
@@ -161,7 +161,7 @@ impl Credentials {
     }
 
     /// Returns the serials beyond the limits: replaced certificates, then those that expire last.
-    fn serials_over_limit(&self, now: Timestamp) -> Vec<String> {
+    fn certificate_serials_to_evict(&self, now: Timestamp) -> Vec<String> {
         let newest = self.newest_certificates();
         let mut all: Vec<&KnownCertificate> = self.certificates.values().map(Arc::as_ref).collect();
         all.sort_by_cached_key(|one| {

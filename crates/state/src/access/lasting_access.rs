@@ -54,10 +54,10 @@ impl State {
         }
         let action = match command.change() {
             Command::ChangeCredentials(CredentialChange::CreateApiToken(new)) => {
-                return self.check_workload_token(actor, new);
+                return self.check_workload_token_lifetime(actor, new);
             }
             Command::SettleChange { id, keep } => {
-                return self.check_provisional_changes(actor, id, *keep);
+                return self.check_access_granted_by_confirm_or_undo(actor, id, *keep);
             }
             Command::ChangeCredentials(
                 CredentialChange::Invite(_) | CredentialChange::OpenReusable { .. },
@@ -85,7 +85,11 @@ impl State {
     }
 
     /// Errors: the sender's permission to create the token can end before the token does.
-    fn check_workload_token(&self, actor: &Actor, new: &NewApiToken) -> Result<(), Rejection> {
+    fn check_workload_token_lifetime(
+        &self,
+        actor: &Actor,
+        new: &NewApiToken,
+    ) -> Result<(), Rejection> {
         if new.workload.is_empty() {
             return Ok(());
         }
@@ -102,7 +106,7 @@ impl State {
     }
 
     /// Errors: confirming or undoing these provisional changes confers access.
-    fn check_provisional_changes(
+    fn check_access_granted_by_confirm_or_undo(
         &self,
         actor: &Actor,
         id: &RequestId,
@@ -147,8 +151,8 @@ impl State {
         };
         let old = &stored.zone;
         let keeps_transfers = allows_transfers(old)
-            && is_allowlist_as_strict(&new.transfer.allow, &old.transfer.allow)
-            && is_allowlist_as_strict(&new.transfer.keys, &old.transfer.keys);
+            && is_allowlist_same_or_stricter(&new.transfer.allow, &old.transfer.allow)
+            && is_allowlist_same_or_stricter(&new.transfer.keys, &old.transfer.keys);
         allows_transfers(new) && !keeps_transfers
             || new.updates.iter().any(|rule| !old.updates.contains(rule))
     }
@@ -163,6 +167,6 @@ fn allows_transfers(zone: &Zone) -> bool {
 }
 
 /// Compares two conditions of a transfer. An empty list accepts every client.
-fn is_allowlist_as_strict<T: PartialEq>(new: &[T], old: &[T]) -> bool {
+fn is_allowlist_same_or_stricter<T: PartialEq>(new: &[T], old: &[T]) -> bool {
     old.is_empty() || !new.is_empty() && new.iter().all(|entry| old.contains(entry))
 }

@@ -16,24 +16,24 @@ pub const OWN_WAIVER_EXPLANATION: &str =
 
 /// How a logic version tells persons apart.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct SamePersonRule {
+pub struct UserIdentityMatcher {
     /// `false` below [`ANOTHER_PERSON`], where only approval policies look beyond equal names.
     is_shared: bool,
 }
 
-impl SamePersonRule {
+impl UserIdentityMatcher {
     /// Returns the rule of a logic version.
     pub fn at(logic_version: u32) -> Self {
         Self { is_shared: logic_version >= ANOTHER_PERSON }
     }
 
     /// Returns `true` if the person with this name may be the actor, or created its API token.
-    pub fn may_control_actor(self, name: &str, actor: &Actor) -> bool {
-        if self.is_shared { self.resembles_actor(name, actor) } else { actor.name == name }
+    pub fn may_be_actor_or_token_issuer(self, name: &str, actor: &Actor) -> bool {
+        if self.is_shared { self.resembles_actor_name(name, actor) } else { actor.name == name }
     }
 
-    /// Like [`Self::may_control_actor`], but recognizes similar names in every logic version.
-    pub(super) fn resembles_actor(self, name: &str, actor: &Actor) -> bool {
+    /// Like [`Self::may_be_actor_or_token_issuer`], but recognizes similar names in every logic version.
+    pub(super) fn resembles_actor_name(self, name: &str, actor: &Actor) -> bool {
         let issuer = actor.token.as_ref().and_then(|token| token.issuer.split_once(':'));
         self.may_be_same_person(name, &actor.name)
             || issuer.is_some_and(|(_, issuer)| self.may_be_same_person(name, issuer))
@@ -91,7 +91,7 @@ mod tests {
             ("ann", "anna", false, false),
         ] {
             for (version, expected) in [(18, at_18), (19, at_19)] {
-                let rule = SamePersonRule::at(version);
+                let rule = UserIdentityMatcher::at(version);
                 assert_eq!(
                     rule.may_be_same_person(one, other),
                     expected,

@@ -37,7 +37,7 @@ use holdfast_ops::resource::{
 use holdfast_types::id::ResourceName;
 use holdfast_types::time::Timestamp;
 
-use crate::access::persons::SamePersonRule;
+use crate::access::persons::UserIdentityMatcher;
 use crate::log::command::{Actor, ActorKind, Rejection};
 
 /// Prefix of the actor's name for a dynamic update, which the zone's own rules judge.
@@ -157,8 +157,8 @@ impl Rights {
     }
 
     /// Returns the rule by which two-person features tell persons apart.
-    pub fn same_person_rule(&self) -> SamePersonRule {
-        SamePersonRule::at(self.logic_version)
+    pub fn user_identity_matcher(&self) -> UserIdentityMatcher {
+        UserIdentityMatcher::at(self.logic_version)
     }
 
     /// Returns `true` if a binding gives the role breakglass, so each use has to be reported.

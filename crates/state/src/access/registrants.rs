@@ -25,7 +25,7 @@ type IncomingEndpoint<'a> = (&'a PoolName, &'a Endpoint);
 
 /// How far a caller's `report` permission reaches in one service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReportScope {
+enum ReportPermissionScope {
     /// It may also edit the endpoints of the manifest.
     Unrestricted,
     /// It changes only its own endpoints.
@@ -39,7 +39,7 @@ enum ReportScope {
 pub struct Registrant<'a> {
     actor: &'a Actor,
     service: &'a ServiceId,
-    access: ReportScope,
+    access: ReportPermissionScope,
 }
 
 impl<'a> Registrant<'a> {
@@ -49,25 +49,27 @@ impl<'a> Registrant<'a> {
             || actor.kind != ActorKind::Workload
             || rights.check(actor, &ask(Verb::Declare)).is_ok()
         {
-            ReportScope::Unrestricted
+            ReportPermissionScope::Unrestricted
         } else if rights.has_only_wildcard_grant(actor, &ask(Verb::Report)) {
-            ReportScope::AdmittingPools
+            ReportPermissionScope::AdmittingPools
         } else {
-            ReportScope::OwnEndpoints
+            ReportPermissionScope::OwnEndpoints
         };
         Self { actor, service, access }
     }
 
     /// Returns `true` if the caller changes only its own endpoints.
-    pub(crate) fn is_restricted(self) -> bool {
-        self.access != ReportScope::Unrestricted
+    pub(crate) fn is_limited_to_own_endpoints(self) -> bool {
+        self.access != ReportPermissionScope::Unrestricted
     }
 
     /// Checks that the caller may register in a pool.
     pub fn check_may_register(self, pool: &Pool) -> Result<(), Rejection> {
         let name = &self.actor.name;
         if self.actor.kind != ActorKind::Workload
-            || pool.admits_workload(name).unwrap_or(self.access != ReportScope::AdmittingPools)
+            || pool
+                .admits_workload(name)
+                .unwrap_or(self.access != ReportPermissionScope::AdmittingPools)
         {
             return Ok(());
         }
@@ -83,10 +85,10 @@ impl<'a> Registrant<'a> {
     }
 
     /// Checks that the caller may report the health or the headroom of a pool.
-    pub(crate) fn check_may_report(self, pool: &Pool) -> Result<(), Rejection> {
+    pub(crate) fn check_may_report_pool_status(self, pool: &Pool) -> Result<(), Rejection> {
         match self.access {
-            ReportScope::AdmittingPools => self.check_may_register(pool),
-            ReportScope::Unrestricted | ReportScope::OwnEndpoints => Ok(()),
+            ReportPermissionScope::AdmittingPools => self.check_may_register(pool),
+            ReportPermissionScope::Unrestricted | ReportPermissionScope::OwnEndpoints => Ok(()),
         }
     }
 
@@ -96,7 +98,7 @@ impl<'a> Registrant<'a> {
         status: &ServiceStatus,
         name: &EndpointName,
     ) -> Result<(), Rejection> {
-        if !self.is_restricted() {
+        if !self.is_limited_to_own_endpoints() {
             return Ok(());
         }
         let lease = status.leased.get(name).filter(|lease| lease.id != SHARED_LEASE);
@@ -107,19 +109,19 @@ impl<'a> Registrant<'a> {
             }),
             // A guard has the name of its endpoint.
             (None, Some((pool, _))) if self.actor.name != name.as_str() => {
-                self.check_may_report(pool)
+                self.check_may_report_pool_status(pool)
             }
             _ => Ok(()),
         }
     }
 
     /// Checks that the caller may replace or remove an endpoint, if that exists.
-    pub(crate) fn check_owns(
+    pub(crate) fn check_owns_endpoint(
         self,
         state: &ServiceState,
         name: &EndpointName,
     ) -> Result<(), Rejection> {
-        if !self.is_restricted() || !state.endpoints.contains_key(name) {
+        if !self.is_limited_to_own_endpoints() || !state.endpoints.contains_key(name) {
             return Ok(());
         }
         let owner = match state.leased.get(name) {
@@ -152,7 +154,7 @@ impl State {
     }
 
     /// Checks that the pools of a service admit a caller and its endpoints.
-    pub(crate) fn check_admission(
+    pub(crate) fn check_pool_admission(
         &self,
         actor: &Actor,
         stored: &Service,
@@ -166,12 +168,12 @@ impl State {
             let mut pools = find_pool(stored, name).into_iter().chain(former);
             pools.try_for_each(|pool| registrant.check_may_register(pool))?;
         }
-        self.check_addresses(stored, arrivals)
+        self.check_endpoint_addresses(stored, arrivals)
     }
 
     /// Checks that pools admit the addresses of endpoints, and that no sealed secret gets a new
     /// destination.
-    pub(crate) fn check_addresses(
+    pub(crate) fn check_endpoint_addresses(
         &self,
         stored: &Service,
         arrivals: &[IncomingEndpoint<'_>],

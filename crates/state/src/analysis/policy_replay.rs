@@ -379,7 +379,7 @@ fn uses_budget(event: &Event, settings: &Settings) -> bool {
 
 /// Returns `true` if the resource is a window that changes answers.
 fn steers(spec: &ResourceSpec) -> bool {
-    matches!(spec, ResourceSpec::Maintenance(window) if window.effects.iter().copied().any(Effect::steers))
+    matches!(spec, ResourceSpec::Maintenance(window) if window.effects.iter().copied().any(Effect::affects_dns_answers))
 }
 
 fn named<T: Ord + Clone>(names: &mut BTreeSet<T>, name: &T) {

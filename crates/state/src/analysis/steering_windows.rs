@@ -101,5 +101,5 @@ impl View {
 }
 
 fn steers(window: &Maintenance) -> bool {
-    window.effects.iter().any(|effect| effect.steers())
+    window.effects.iter().any(|effect| effect.affects_dns_answers())
 }

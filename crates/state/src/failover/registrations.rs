@@ -135,7 +135,9 @@ impl State {
     ) -> Option<String> {
         let own = actor.permanent_lease_id();
         let holder = service.leased.get(name);
-        if holder == Some(&own) || self.registrant(actor, &service.spec.id).is_restricted() {
+        if holder == Some(&own)
+            || self.registrant(actor, &service.spec.id).is_limited_to_own_endpoints()
+        {
             return Some(own);
         }
         let is_shared = match holder {
@@ -195,7 +197,7 @@ impl State {
                     next_step: "deregister it as the lease's holder, or as a user".into(),
                 })
             }
-            _ => self.registrant(actor, &service.spec.id).check_owns(service, name),
+            _ => self.registrant(actor, &service.spec.id).check_owns_endpoint(service, name),
         }
     }
 
@@ -225,7 +227,7 @@ impl State {
         };
         let spec = changed(&state.spec, &gone, &new)?;
         let arrivals = new.iter().map(|one| (&one.pool, &one.endpoint));
-        self.check_admission(&work.entry.actor, &state.spec, &arrivals.collect::<Vec<_>>())?;
+        self.check_pool_admission(&work.entry.actor, &state.spec, &arrivals.collect::<Vec<_>>())?;
         spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         spec.validate_under(self.data.logic_version).map_err(Rejection::InvalidSpec)?;
         self.check_service_names(&spec)?;
@@ -261,7 +263,7 @@ impl State {
         }
         self.check_service(&spec, request.if_revision)?;
         let arrivals: Vec<_> = new.iter().map(|one| (&one.pool, &one.endpoint)).collect();
-        self.check_admission(actor, manifest, &arrivals)?;
+        self.check_pool_admission(actor, manifest, &arrivals)?;
         spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         let services = self.services_under(&lease, &spec.id, !new.is_empty())?;
 

@@ -88,7 +88,7 @@ impl State {
         let is_usable =
             |waiver: &Waiver| !needs_others || self.is_waived_by_other_person(waiver, actor);
         let refuses = |freeze: &Freeze| {
-            freeze.refuses_with_waiver_filter(&labels, risk, self.data.at, is_usable)
+            freeze.refuses_change_with_waiver_filter(&labels, risk, self.data.at, is_usable)
         };
         let refusing = freezes.iter().copied().find(|(_, freeze, _)| refuses(freeze));
         let Some((name, freeze, until)) = refusing else { return Ok(()) };
@@ -108,7 +108,11 @@ impl State {
     }
 
     fn is_waived_by_other_person(&self, waiver: &Waiver, actor: &Actor) -> bool {
-        !self.index.rights.same_person_rule().may_control_actor(&waiver.approved_by, actor)
+        !self
+            .index
+            .rights
+            .user_identity_matcher()
+            .may_be_actor_or_token_issuer(&waiver.approved_by, actor)
     }
 
     /// Returns the right that a command needs which only adds waivers to a stored freeze.
@@ -138,7 +142,7 @@ impl State {
         }
         let ask = Ask::new(Verb::Approve, ResourceKind::Freeze.noun(), &resource.name);
         self.index.rights.check(actor, &ask)?;
-        self.index.rights.same_person_rule().require_human_user(actor, "waive a freeze")?;
+        self.index.rights.user_identity_matcher().require_human_user(actor, "waive a freeze")?;
         let other = waivers.find(|waiver| waiver.approved_by != actor.name);
         let Some(Waiver { approved_by, .. }) = other else { return Ok(()) };
         let problem =
@@ -173,7 +177,12 @@ impl State {
         let is_usable = |waiver: &Waiver| self.is_waived_by_other_person(waiver, by);
         let refuses = |freeze: &Freeze| {
             all.iter().any(|labels| {
-                freeze.refuses_with_waiver_filter(labels, Risk::High, self.data.at, is_usable)
+                freeze.refuses_change_with_waiver_filter(
+                    labels,
+                    Risk::High,
+                    self.data.at,
+                    is_usable,
+                )
             })
         };
         self.freezes().find(|(_, freeze, _)| refuses(freeze)).map(|(name, ..)| name)

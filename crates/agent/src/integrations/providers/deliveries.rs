@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use holdfast_consensus::Group;
 use holdfast_failover::delivery::ProviderReport;
-use holdfast_providers::{Outcomes, Status};
+use holdfast_providers::{DeliveryOutcomes, Status};
 use holdfast_state::{Actor, Command};
 use holdfast_types::ResourceName;
 use holdfast_types::logic_version::PROVIDER_DELIVERY;
@@ -44,7 +44,7 @@ fn next_provider_report(
     group: &Group,
     term: u64,
     provider: &ResourceName,
-    outcomes: &Outcomes,
+    outcomes: &DeliveryOutcomes,
 ) -> Option<ProviderReport> {
     let view = group.view().borrow().clone();
     if view.answers.logic_version < PROVIDER_DELIVERY {

@@ -64,7 +64,7 @@ pub(super) fn provider(view: &View, is_weighted: bool) -> Weights {
     let spec = serde_json::from_value(spec).expect("a valid provider");
     let mut desired = Desired::default();
     desired.follow(&spec, &[], &view.answers, &view.services, None);
-    let shares = desired.shares(&spec, &parse(NAME));
+    let shares = desired.traffic_shares_for_name(&spec, &parse(NAME));
     shares.into_iter().map(|(ip, weight)| (parse(&ip), weight.into())).collect()
 }
 

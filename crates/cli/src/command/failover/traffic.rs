@@ -15,7 +15,7 @@ mod target;
 
 use std::time::Duration;
 
-use holdfast_present::traffic::{Description, Scope, Situation, is_failover_reason};
+use holdfast_present::traffic::{Scope, Situation, TrafficChangeDescription, is_failover_reason};
 use holdfast_types::spec::Service;
 use holdfast_types::{DnsName, PoolName, ServiceId};
 
@@ -216,7 +216,7 @@ fn missing_target_error() -> Failure {
 struct TrafficMove {
     before: Situation,
     request: Request,
-    change: Description,
+    change: TrafficChangeDescription,
     has_effect: bool,
 }
 
@@ -232,7 +232,7 @@ impl TrafficMove {
         }
         let mut request = Request::new(args, &before.spec)?;
         let Some(dry_run) = request.dry_run(client).await? else { return Ok(None) };
-        let change = Description::of(id, &dry_run)?;
+        let change = TrafficChangeDescription::of(id, &dry_run)?;
         request.message.goal = dry_run.goal;
         Ok(Some(Self { before, request, change, has_effect: dry_run.changed }))
     }
@@ -260,10 +260,11 @@ impl TrafficMove {
         if has_effect && (common.lower_ttl || has_waited) {
             check_unchanged_since_confirmation(client, &request, id, &change).await?;
         }
-        if change.needs_request(&before, request.message.lasting_ms.map(Duration::from_millis)) {
+        if change.must_send_request(&before, request.message.lasting_ms.map(Duration::from_millis))
+        {
             let response = request.send(client).await?;
             // The response to a retry has no effects.
-            change = Description::of(id, &response).unwrap_or(change);
+            change = TrafficChangeDescription::of(id, &response).unwrap_or(change);
         }
         if let Some(pool) = change.writer_pool_to_await(&before) {
             await_writer(client, id, pool.as_str(), SWITCHOVER_WAIT).await?;
@@ -279,7 +280,7 @@ impl TrafficMove {
 fn confirm(
     session: &Session,
     now: &Situation,
-    change: &Description,
+    change: &TrafficChangeDescription,
     common: &Common,
 ) -> Result<(), Failure> {
     session.out.aside(&report::preview(now, change, common.lower_ttl));
@@ -291,7 +292,7 @@ fn confirm(
 fn confirm_changes(
     session: &Session,
     action: &str,
-    changes: &[&Description],
+    changes: &[&TrafficChangeDescription],
 ) -> Result<(), Failure> {
     if changes.iter().any(|change| change.switchover.is_some()) {
         session.confirm(&format!("{action}, which interrupts writes"))?;
@@ -306,7 +307,7 @@ async fn after_old_ttl(
     client: &Client,
     common: &Common,
     before: &Situation,
-    change: &Description,
+    change: &TrafficChangeDescription,
 ) -> Result<Situation, Failure> {
     let reason = common.reason.as_deref().unwrap_or(&change.action);
     ttl::lower_for_cutover(client, &before.spec, reason).await?;
@@ -318,17 +319,17 @@ async fn check_unchanged_since_confirmation(
     client: &Client,
     request: &Request,
     id: &ServiceId,
-    confirmed: &Description,
+    confirmed: &TrafficChangeDescription,
 ) -> Result<(), Failure> {
     let dry_run = request.dry_run(client).await?.unwrap_or_default();
-    let now = Description::of(id, &dry_run)?;
+    let now = TrafficChangeDescription::of(id, &dry_run)?;
     let is_covered = now.goal == confirmed.goal
         && now.ended.iter().all(|id| confirmed.ended.contains(id))
         && (now.switchover.is_none() || now.switchover == confirmed.switchover);
     if is_covered { Ok(()) } else { Err(concurrent_change_error(id, confirmed)) }
 }
 
-fn concurrent_change_error(id: &ServiceId, confirmed: &Description) -> Failure {
+fn concurrent_change_error(id: &ServiceId, confirmed: &TrafficChangeDescription) -> Failure {
     Failure::error(format!("did not {}: the service changed during the wait", confirmed.action))
         .next(format!("holdfast status {id}"))
 }

@@ -10,7 +10,9 @@ pub(crate) use holdfast_client::reads::list_resources_without_inherited as all;
 use holdfast_ops::resource::{
     Effect, Period, Resource, ResourceKey, ResourceKind, ResourceSpec, Timetable,
 };
-use holdfast_present::notices::{describe_period_state, describe_window_state, standing};
+use holdfast_present::notices::{
+    describe_active_or_scheduled_period, describe_window_state, standing,
+};
 use holdfast_types::Timestamp;
 use holdfast_types::time::millis;
 use holdfast_wire::Convert as _;
@@ -206,7 +208,11 @@ pub(crate) fn page(kind: ResourceKind, table: Table, entries: Vec<Value>, nothin
 /// Describes whether a window, freeze or silence is active or scheduled.
 pub(crate) fn state(resource: &Resource, now: Timestamp) -> String {
     if let ResourceSpec::Silence(silence) = &resource.spec {
-        return describe_period_state(silence.from.map(|from| from.0), silence.until.0, now);
+        return describe_active_or_scheduled_period(
+            silence.from.map(|from| from.0),
+            silence.until.0,
+            now,
+        );
     }
     let window = window_of(&resource.spec).and_then(Result::ok);
     window.map_or_else(|| "unknown".to_owned(), |window| describe_window_state(&window, now))

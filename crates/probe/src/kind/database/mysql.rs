@@ -17,8 +17,8 @@ use tokio::net::TcpStream;
 
 use self::variables::{SETTINGS, STATUS, Variables};
 use super::{
-    Connection, READ_LIMIT, Replication, Report, awaiting_standby_error, lacks_tls, malformed,
-    misconfigured, overloaded_error, printable, take, unhealthy, unwritable_error,
+    Connection, READ_LIMIT, Replication, ReplicationReport, awaiting_standby_error, lacks_tls,
+    malformed, misconfigured, overloaded_error, printable, take, unhealthy, unwritable_error,
 };
 use crate::attribution::{Step, Stop};
 use crate::connect::broken;
@@ -44,7 +44,7 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Report> {
+) -> Step<ReplicationReport> {
     let greeting = Greeting::read(&mut tcp).await?;
     let tls = check.tls.as_ref().filter(|_| greeting.offers_tls);
     if tls.is_some() {
@@ -67,14 +67,14 @@ pub(super) async fn probe(
     let replication = judge(&channels, &variables)?;
     if replication == Replication::Primary
         && course.net.are_write_tests_enabled()
-        && let Some(commits) = variables.semi_sync_progress()?
+        && let Some(commits) = variables.commit_count_if_awaiting_replica()?
         && course.net.progress.has_stalled(course.spec, commits).await
     {
         return Err(awaiting_standby_error(
             "commits hang: a semi-synchronous replica does not acknowledge them",
         ));
     }
-    Ok(Report { replication, positions: variables.replication_positions() })
+    Ok(ReplicationReport { replication, positions: variables.replication_positions() })
 }
 
 struct Greeting {

@@ -16,8 +16,9 @@ use tokio::net::TcpStream;
 
 use self::errors::server_error;
 use super::{
-    Connection, Position, Replication, Report, awaiting_standby_error, lacks_tls, malformed,
-    misconfigured, number, overloaded_error, printable, unhealthy, unwritable_error,
+    Connection, Replication, ReplicationPosition, ReplicationReport, awaiting_standby_error,
+    lacks_tls, malformed, misconfigured, number, overloaded_error, printable, unhealthy,
+    unwritable_error,
 };
 use crate::attribution::{Step, Stop, abstained};
 use crate::connect::broken;
@@ -36,7 +37,7 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     mut tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Report> {
+) -> Step<ReplicationReport> {
     if check.tls.is_some() {
         let mut request = BytesMut::new();
         frontend::ssl_request(&mut request);
@@ -63,13 +64,16 @@ pub(super) async fn probe(
             "the server cannot write: its disk does not complete a WAL write",
         ));
     }
-    Ok(Report { replication: judge(&role)?, positions: wal.iter().map(|wal| wal.end).collect() })
+    Ok(ReplicationReport {
+        replication: judge(&role)?,
+        positions: wal.iter().map(|wal| wal.end).collect(),
+    })
 }
 
 /// The state of a server's write-ahead log.
 #[derive(Debug, Clone, Copy)]
 struct WalState {
-    end: Position,
+    end: ReplicationPosition,
     /// Whether a process waits to write or flush it.
     is_awaited: bool,
 }
@@ -78,7 +82,7 @@ impl WalState {
     fn parse(row: &str) -> Option<Self> {
         let values: Vec<&str> = row.split('|').collect();
         let [system, timeline, offset, waits] = values[..] else { return None };
-        let end = Position {
+        let end = ReplicationPosition {
             log: u64::from_str_radix(system, 16).ok()?,
             timeline: u64::from_str_radix(timeline, 16).ok()?,
             offset: offset.parse().ok()?,
@@ -176,10 +180,10 @@ async fn query(
     let statements = [ROLE_QUERY, disk_test, WAL_QUERY].concat();
     let message = encode(|out| frontend::query(&statements, out))?;
     connection.send(&message).await?;
-    let role = next_value(connection).await?.ok_or_else(malformed)?;
+    let role = read_next_row_value(connection).await?.ok_or_else(malformed)?;
     let mut wal = None;
     loop {
-        match next_value(connection).await {
+        match read_next_row_value(connection).await {
             Ok(Some(row)) => wal = WalState::parse(&row),
             Err(Stop::Fail(failure)) if failure.kind != FailureKind::Status => {
                 // Commits that wait for a standby come first, because a detach may release them.
@@ -195,7 +199,7 @@ async fn query(
 }
 
 /// Returns the only value of the next row; `None` after the last statement.
-async fn next_value(connection: &mut Connection) -> Step<Option<String>> {
+async fn read_next_row_value(connection: &mut Connection) -> Step<Option<String>> {
     let body = receive(connection, b"DZ").await?;
     // In a row, the number of columns and the value's length come first. `ReadyForQuery` has one byte.
     Ok(body.get(6..).map(printable))

@@ -19,7 +19,7 @@ const COMMIT_STALL_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// A place in a replication log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Position {
+pub(super) struct ReplicationPosition {
     /// PostgreSQL's system identifier, or MariaDB's GTID domain. Different logs are never compared.
     pub(super) log: u64,
     pub(super) timeline: u64,
@@ -28,21 +28,31 @@ pub(super) struct Position {
 
 /// What an observer remembers of earlier database probes.
 #[derive(Debug, Default)]
-pub(crate) struct Progress {
+pub(crate) struct ReplicationTracker {
     histories: SharedResults<PositionHistory>,
     /// For each server, its counter when commits last waited, and when that value was first seen.
     waits: SharedResults<(u64, Instant)>,
 }
 
-impl Progress {
+impl ReplicationTracker {
     /// Records that a primary of the probe's service has reached a position.
-    pub(super) async fn record(&self, spec: &ProbeSpec, position: Position, max_lag: Duration) {
+    pub(super) async fn record(
+        &self,
+        spec: &ProbeSpec,
+        position: ReplicationPosition,
+        max_lag: Duration,
+    ) {
         let history = self.history(spec, position);
         history.lock().await.get_or_insert_default().record(position, Instant::now(), max_lag);
     }
 
     /// Returns how long before `at` the primary was known to be beyond a standby's position.
-    pub(super) async fn lag(&self, spec: &ProbeSpec, position: Position, at: Instant) -> Duration {
+    pub(super) async fn lag(
+        &self,
+        spec: &ProbeSpec,
+        position: ReplicationPosition,
+        at: Instant,
+    ) -> Duration {
         let history = self.history(spec, position);
         history.lock().await.get_or_insert_default().lag(position, at)
     }
@@ -58,7 +68,11 @@ impl Progress {
     }
 
     /// Histories are kept by service, because a restored copy of a database has the original's identifier.
-    fn history(&self, spec: &ProbeSpec, position: Position) -> SharedResult<PositionHistory> {
+    fn history(
+        &self,
+        spec: &ProbeSpec,
+        position: ReplicationPosition,
+    ) -> SharedResult<PositionHistory> {
         let key = (&spec.target.service, &spec.target.check, position.log);
         self.histories.entry(stored::encode(&key, LOGIC_VERSION))
     }
@@ -66,10 +80,10 @@ impl Progress {
 
 /// Positions of the primary in ascending order, and when they were seen.
 #[derive(Debug, Default)]
-struct PositionHistory(VecDeque<(Position, Instant)>);
+struct PositionHistory(VecDeque<(ReplicationPosition, Instant)>);
 
 impl PositionHistory {
-    fn record(&mut self, position: Position, now: Instant, max_lag: Duration) {
+    fn record(&mut self, position: ReplicationPosition, now: Instant, max_lag: Duration) {
         // After a restore or a failover with data loss, no standby will reach the later positions.
         self.0.retain(|(earlier, _)| *earlier <= position);
         let spacing = max_lag / POSITIONS_PER_MAX_LAG;
@@ -81,7 +95,7 @@ impl PositionHistory {
         }
     }
 
-    fn lag(&self, standby: Position, at: Instant) -> Duration {
+    fn lag(&self, standby: ReplicationPosition, at: Instant) -> Duration {
         let missed = self.0.iter().find(|(primary, _)| *primary > standby);
         missed.map_or(Duration::ZERO, |(_, seen)| at.saturating_duration_since(*seen))
     }
@@ -94,8 +108,8 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
     const MAX_LAG: Duration = Duration::from_secs(10);
 
-    fn at(timeline: u64, offset: u64) -> Position {
-        Position { log: 1, timeline, offset }
+    fn at(timeline: u64, offset: u64) -> ReplicationPosition {
+        ReplicationPosition { log: 1, timeline, offset }
     }
 
     #[test]

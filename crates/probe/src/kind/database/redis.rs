@@ -6,8 +6,8 @@ use holdfast_types::spec::DatabaseCheck;
 use tokio::net::TcpStream;
 
 use super::{
-    Connection, Replication, Report, awaiting_standby_error, malformed, misconfigured, number,
-    overloaded_error, printable, unhealthy, unwritable_error,
+    Connection, Replication, ReplicationReport, awaiting_standby_error, malformed, misconfigured,
+    number, overloaded_error, printable, unhealthy, unwritable_error,
 };
 use crate::attribution::{Step, Stop};
 use crate::prober::ProbeContext;
@@ -29,7 +29,7 @@ pub(super) async fn probe(
     course: &mut ProbeContext<'_>,
     tcp: TcpStream,
     check: &DatabaseCheck,
-) -> Step<Report> {
+) -> Step<ReplicationReport> {
     let mut connection = Connection::open(course, tcp, check.tls.as_ref()).await?;
     log_in(&mut connection, check).await?;
     let is_own_port = check.port.is_none_or(|port| port == course.spec.endpoint.port);
@@ -38,7 +38,7 @@ pub(super) async fn probe(
     // Redis prefers a plain close to QUIT.
     connection.close(&[]).await;
     // Pings pass down a chain of replicas, so their lag needs no positions.
-    Ok(Report { replication: found?, positions: Vec::new() })
+    Ok(ReplicationReport { replication: found?, positions: Vec::new() })
 }
 
 async fn log_in(connection: &mut Connection, check: &DatabaseCheck) -> Step {

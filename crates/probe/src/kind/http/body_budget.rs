@@ -32,7 +32,7 @@ const SLOW_PERIOD: Duration = Duration::from_secs(600);
 
 /// The budget of one prober.
 #[derive(Debug)]
-pub(crate) struct BodyBudget {
+pub(crate) struct BodyResourceLimiter {
     bytes: Semaphore,
     searches: Arc<Semaphore>,
     slow_searches: Arc<Semaphore>,
@@ -47,7 +47,7 @@ struct ServiceBodyUsage {
 }
 
 impl ServiceBodyUsage {
-    fn is_slow(&self) -> bool {
+    fn has_recent_slow_search(&self) -> bool {
         let last = *self.last_slow_search.lock();
         last.is_some_and(|at| at.elapsed() < SLOW_PERIOD)
     }
@@ -72,7 +72,7 @@ async fn acquire(semaphore: &Arc<Semaphore>) -> OwnedSemaphorePermit {
     Arc::clone(semaphore).acquire_owned().await.expect("it is never closed")
 }
 
-impl Default for BodyBudget {
+impl Default for BodyResourceLimiter {
     fn default() -> Self {
         Self {
             bytes: Semaphore::new(MAX_BUFFERED),
@@ -84,16 +84,16 @@ impl Default for BodyBudget {
 }
 
 /// The memory of one body. Dropping it returns the memory to the budget.
-pub(super) struct Reservation {
-    budget: Arc<BodyBudget>,
+pub(super) struct MemoryReservation {
+    budget: Arc<BodyResourceLimiter>,
     share: Arc<ServiceBodyUsage>,
     bytes: usize,
 }
 
-impl Reservation {
-    pub(super) fn new(budget: &Arc<BodyBudget>, service: &ServiceId) -> Self {
+impl MemoryReservation {
+    pub(super) fn new(budget: &Arc<BodyResourceLimiter>, service: &ServiceId) -> Self {
         let mut services = budget.services.lock();
-        services.retain(|_, share| Arc::strong_count(share) > 1 || share.is_slow());
+        services.retain(|_, share| Arc::strong_count(share) > 1 || share.has_recent_slow_search());
         let share = services.entry(service.clone()).or_insert_with(|| {
             Arc::new(ServiceBodyUsage {
                 bytes: AtomicUsize::new(0),
@@ -123,7 +123,7 @@ impl Reservation {
     /// Waits until the body may be searched. Services take turns.
     pub(super) async fn acquire_search_permit(&self) -> BodySearchPermit {
         let mut permits = vec![acquire(&self.share.search).await];
-        if self.share.is_slow() {
+        if self.share.has_recent_slow_search() {
             permits.push(acquire(&self.budget.slow_searches).await);
         }
         permits.push(acquire(&self.budget.searches).await);
@@ -135,7 +135,7 @@ impl Reservation {
     }
 }
 
-impl Drop for Reservation {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.share.bytes.fetch_sub(self.bytes, Ordering::Relaxed);
         self.budget.bytes.add_permits(self.bytes);
@@ -149,13 +149,13 @@ mod tests {
 
     use super::*;
 
-    fn reservation(budget: &Arc<BodyBudget>, service: &str) -> Reservation {
-        Reservation::new(budget, &ServiceId::new(service).expect("valid"))
+    fn reservation(budget: &Arc<BodyResourceLimiter>, service: &str) -> MemoryReservation {
+        MemoryReservation::new(budget, &ServiceId::new(service).expect("valid"))
     }
 
     #[test]
     fn a_service_with_endless_bodies_leaves_memory_for_others() {
-        let budget = Arc::<BodyBudget>::default();
+        let budget = Arc::<BodyResourceLimiter>::default();
         let mut endless = reservation(&budget, "stream");
         while endless.grow(1 << 20).is_ok() {}
         assert!(endless.bytes > HttpCheck::MAX_BODY_BYTES as usize * 5 / 4);
@@ -168,7 +168,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_slow_search_delays_only_its_own_service() {
-        let budget = Arc::<BodyBudget>::default();
+        let budget = Arc::<BodyResourceLimiter>::default();
         let slow = reservation(&budget, "stream");
         let _turn = slow.acquire_search_permit().await;
         assert!(reservation(&budget, "stream").acquire_search_permit().now_or_never().is_none());
@@ -177,7 +177,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn any_number_of_slow_services_leaves_threads_for_the_others() {
-        let budget = Arc::<BodyBudget>::default();
+        let budget = Arc::<BodyResourceLimiter>::default();
         let start =
             |service: &str| reservation(&budget, service).acquire_search_permit().now_or_never();
         let slow = ["a", "b", "c", "d", "e", "f"];

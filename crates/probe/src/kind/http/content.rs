@@ -14,9 +14,9 @@ use holdfast_types::spec::{BodyExpectation, Extraction, HttpCheck};
 use hyper::header::CONTENT_ENCODING;
 use tokio::task::spawn_blocking;
 
-use super::body_budget::Reservation;
+use super::body_budget::MemoryReservation;
 use super::response::Response;
-use crate::attribution::{Step, Stop, abstained, combine_conditions};
+use crate::attribution::{Step, Stop, abstained, first_failure_or_abstention};
 use crate::exchange::{Answer, BODY_LIMIT};
 use crate::expect::{Patterns, contains};
 use crate::prober::ProbeContext;
@@ -42,7 +42,7 @@ struct BodyWindowResult {
 
 impl BodyWindowResult {
     /// Stores the values. Returns `true` if the outcome is final, and then keeps the notes too.
-    fn store_values_and_outcome(
+    fn store_extracted_values_and_notes(
         &mut self,
         trace: &mut Trace,
         store: ExtractionSink<'_>,
@@ -53,7 +53,7 @@ impl BodyWindowResult {
         }
         let is_final = is_at_limit || !self.needs_more;
         if is_final {
-            trace.adopt_notes(&mut self.notes);
+            trace.append_verbose_notes(&mut self.notes);
         }
         is_final
     }
@@ -81,10 +81,10 @@ pub(super) async fn check(
         now,
         trace.new_scratch_trace(),
     );
-    if examined.store_values_and_outcome(trace, &mut *store, window == limit) {
+    if examined.store_extracted_values_and_notes(trace, &mut *store, window == limit) {
         return examined.outcome;
     }
-    let mut reserved = Reservation::new(&net.bodies, &course.spec.target.service);
+    let mut reserved = MemoryReservation::new(&net.bodies, &course.spec.target.service);
     reserved.grow(answer.rest.as_ref().map_or(0, |rest| rest.read_ahead_bytes()))?;
     let wanted = text_that_passes_check(check, &answer).filter(|_| extractions.is_empty());
     let mut buffer = BufferedResponse { answer, reserved };
@@ -116,7 +116,7 @@ pub(super) async fn check(
         trace.end_body_search();
         (buffer, examined) =
             searched.map_err(|error| abstained(AbstentionKind::Resources, error.to_string()))?;
-        if examined.store_values_and_outcome(trace, &mut *store, window == limit) {
+        if examined.store_extracted_values_and_notes(trace, &mut *store, window == limit) {
             return examined.outcome;
         }
     }
@@ -145,14 +145,14 @@ fn examine_body_window(
     };
     for assertion in &check.assertions {
         if !matches!(outcome, Err(Stop::Fail(_))) {
-            outcome = combine_conditions(outcome, response.check(&mut notes, assertion));
+            outcome = first_failure_or_abstention(outcome, response.check(&mut notes, assertion));
         }
     }
     let mut values = Vec::new();
     for extraction in extractions {
         match response.extract(extraction) {
             Ok(value) => values.push((extraction.name.clone(), value)),
-            Err(stop) => outcome = combine_conditions(outcome, Err(stop)),
+            Err(stop) => outcome = first_failure_or_abstention(outcome, Err(stop)),
         }
     }
     let needs_more = matches!(outcome, Err(Stop::Abstain(_))) && response.is_truncated();
@@ -162,7 +162,7 @@ fn examine_body_window(
 /// A response with the budget that its body takes.
 struct BufferedResponse {
     answer: Answer,
-    reserved: Reservation,
+    reserved: MemoryReservation,
 }
 
 impl BufferedResponse {
@@ -212,7 +212,8 @@ mod tests {
         let heard = Heard { bytes, error: None, rest: Box::new(endless) };
         let mut trace = Trace::new(false);
         let answer = read_again(&mut trace, heard, &Method::GET, ReadExtent::End).await;
-        let reserved = Reservation::new(&Arc::default(), &ServiceId::new("shop").expect("valid"));
+        let reserved =
+            MemoryReservation::new(&Arc::default(), &ServiceId::new("shop").expect("valid"));
         let mut buffer = BufferedResponse { answer: answer.expect("a response"), reserved };
         assert_eq!(buffer.fill(&mut trace, 1 << 20, None).await, Ok(()));
         while buffer.reserved.grow(1 << 20).is_ok() {}

@@ -82,7 +82,9 @@ impl Headers {
     }
 
     /// Returns the default headers that have not been replaced.
-    pub(super) fn defaults(&self) -> impl Iterator<Item = (&'static str, &'static str)> {
+    pub(super) fn missing_default_headers(
+        &self,
+    ) -> impl Iterator<Item = (&'static str, &'static str)> {
         DEFAULTS.into_iter().filter(move |(name, _)| !self.contains(name))
     }
 

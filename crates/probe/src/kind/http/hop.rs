@@ -71,7 +71,7 @@ impl Hop {
             tls,
             asked,
             method,
-            path: encode_target(&check.path),
+            path: percent_encode_request_target(&check.path),
             authority: header.or_else(|| check.host.clone()).unwrap_or_else(usual),
             headers,
             is_first_server: true,
@@ -141,7 +141,7 @@ impl Hop {
         if !self.headers.contains("Host") {
             add("Host", self.authority.as_bytes());
         }
-        for (name, value) in self.headers.defaults() {
+        for (name, value) in self.headers.missing_default_headers() {
             add(name, value.as_bytes());
         }
         for (name, value) in self.headers.iter() {
@@ -162,7 +162,7 @@ impl Hop {
         authority
             .map_err(|error| SettingError::new("host", format!("{:?}: {error}", self.authority)))?;
         let mut request = Request::builder().method(self.method.clone()).uri(uri(&self.url())?);
-        for (name, value) in self.headers.defaults() {
+        for (name, value) in self.headers.missing_default_headers() {
             request = request.header(name, value);
         }
         for (name, value) in self.headers.iter() {
@@ -310,7 +310,7 @@ pub(super) fn authority(host: &Address, port: u16, default: u16) -> String {
 /// Percent-encodes what a request target cannot hold, and drops the fragment.
 ///
 /// Unlike a URL parser, it leaves dot segments, backslashes and braces as they were declared.
-fn encode_target(declared: &str) -> String {
+fn percent_encode_request_target(declared: &str) -> String {
     let mut target = String::with_capacity(declared.len());
     let mut is_query = false;
     for byte in declared.bytes().take_while(|byte| *byte != b'#') {
@@ -379,7 +379,11 @@ mod tests {
 
     #[test]
     fn a_request_is_written_as_declared_and_no_part_can_add_a_line() {
-        let post = Hop { method: Method::POST, path: encode_target("/a?b#c"), ..hop(false) };
+        let post = Hop {
+            method: Method::POST,
+            path: percent_encode_request_target("/a?b#c"),
+            ..hop(false)
+        };
         let want = "POST /a?b HTTP/1.1\r\nHost: shop.test\r\nUser-Agent: holdfast-probe\r\n\
                     Accept: */*\r\nauthorization: secret\r\nContent-Length: 0\r\n\r\n";
         assert_eq!(post.written().as_deref(), Ok(want.as_bytes()));

@@ -85,7 +85,7 @@ impl Bearer {
     }
 
     /// Has the next probe replace a cached token, after a wrong response that it may have caused.
-    pub(super) fn mark_suspect(&self) {
+    pub(super) fn mark_token_suspect(&self) {
         if let Ok(mut cached) = self.slot.try_lock()
             && let Some(token) = cached.as_mut().filter(|token| token.header == self.header)
         {

@@ -18,7 +18,7 @@ use crate::charset::to_utf8;
 use crate::encoding::{DecodedBody, decoded};
 use crate::exchange::Answer;
 use crate::expect::{self, Patterns, contains, excerpt};
-use crate::json_pointer::{self, Detail};
+use crate::json_pointer::{self, ValueDepth};
 use crate::trace::Trace;
 
 /// Most bytes of an extracted value.
@@ -107,7 +107,7 @@ impl<'a> Response<'a> {
         if is_decided { Ok(()) } else { Err(self.too_long()) }
     }
 
-    fn json(&self, pointer: &str, detail: Detail) -> Step<ValueOrReason<Option<Value>>> {
+    fn json(&self, pointer: &str, detail: ValueDepth) -> Step<ValueOrReason<Option<Value>>> {
         let body = self.body()?;
         if body.is_truncated {
             return Err(self.too_long());
@@ -135,7 +135,7 @@ impl<'a> Response<'a> {
     fn values(
         &self,
         field: &ResponseField,
-        detail: Detail,
+        detail: ValueDepth,
     ) -> Step<ValueOrReason<(Vec<Vec<u8>>, ValueType)>> {
         if field.part == ResponsePart::Header {
             let values = self.answer.headers.get_all(field.key.as_str()).iter();
@@ -143,13 +143,13 @@ impl<'a> Response<'a> {
             return Ok(Ok((values, ValueType::Text)));
         }
         if field.part == ResponsePart::Age {
-            let found = self.json(&field.key, Detail::Whole)?;
+            let found = self.json(&field.key, ValueDepth::Whole)?;
             return Ok(found
                 .and_then(|value| self.seconds_since_timestamp(value))
                 .map(|age| (age, ValueType::Data)));
         }
         let is_length = field.part == ResponsePart::Length;
-        let found = self.json(&field.key, if is_length { Detail::Outline } else { detail })?;
+        let found = self.json(&field.key, if is_length { ValueDepth::Outline } else { detail })?;
         Ok(found.and_then(|value| {
             let text = match (is_length, value) {
                 (_, None) | (true, Some(Value::Null)) => return Ok((Vec::new(), ValueType::Data)),
@@ -184,7 +184,7 @@ impl<'a> Response<'a> {
         use AssertOperator::{Equal, Exists, NotEqual, NotExists};
         let operator = assertion.operator;
         if assertion.field.part != ResponsePart::Body {
-            let detail = if operator == Exists { Detail::Outline } else { Detail::Whole };
+            let detail = if operator == Exists { ValueDepth::Outline } else { ValueDepth::Whole };
             let found = self.values(&assertion.field, detail)?;
             let (values, value_type) = found.map_err(|why| violated(assertion, &why))?;
             return check_values(trace, self.patterns, assertion, &values, value_type);
@@ -213,7 +213,7 @@ impl<'a> Response<'a> {
             self.capture(&source.key)?.map(<[u8]>::to_vec)
         } else {
             let (values, value_type) =
-                self.values(source, Detail::Whole)?.map_err(|why| failure(&why))?;
+                self.values(source, ValueDepth::Whole)?.map_err(|why| failure(&why))?;
             values
                 .into_iter()
                 .next()

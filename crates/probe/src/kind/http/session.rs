@@ -84,7 +84,7 @@ impl Session<'_> {
                 (FailureKind::Status, 401 | 403) => rejected = Some(bearer.header),
                 // The request may have had an effect, so it is not repeated.
                 (FailureKind::Status | FailureKind::Content, ..=500) => {
-                    bearer.mark_suspect();
+                    bearer.mark_token_suspect();
                     return outcome;
                 }
                 _ => return outcome,

@@ -43,7 +43,7 @@ impl Site {
         let declared = view(&self.services);
         let start = |own_id| {
             let view = View { agents: Arc::new(agents(own_id)), ..declared.clone() };
-            Stage::with_open_files(view, self.config, self.open_files)
+            Stage::with_open_file_limit(view, self.config, self.open_files)
         };
         let stages: Vec<Stage> = (1..=self.observers).map(start).collect();
         for stage in &stages {
@@ -85,7 +85,7 @@ impl Site {
     /// Returns the predicted worst case of detection, and the limit that it names.
     fn prediction(&self) -> (Duration, Option<ProbeLimit>) {
         let demand = ProbeDemand::of(self.config, self.services.iter());
-        let probes = demand.with_open_files(self.open_files).delay(&self.services[0]);
+        let probes = demand.with_open_file_limit(self.open_files).delay(&self.services[0]);
         let outage = SiteOutage { probes, takeover: Duration::ZERO };
         let recovery = outage.predict(&self.services[0], Duration::ZERO, GroupTimes::default());
         (recovery.total().worst, probes.limit)

@@ -91,7 +91,7 @@ fn draining(spec: &ResourceSpec) -> Option<&Maintenance> {
 impl State {
     /// Returns the first policy that requires a second person for a client's command.
     pub(crate) fn coverage(&self, actor: &Actor, command: &Command) -> Option<Covered> {
-        self.coverage_with_policy_filter(actor, command, |_| true)
+        self.required_approval_with_policy_filter(actor, command, |_| true)
     }
 
     fn matching_approval_policies(
@@ -102,7 +102,7 @@ impl State {
     }
 
     /// Like [`Self::coverage`], among some of the policies.
-    pub(super) fn coverage_with_policy_filter(
+    pub(super) fn required_approval_with_policy_filter(
         &self,
         actor: &Actor,
         command: &Command,

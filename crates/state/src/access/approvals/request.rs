@@ -86,8 +86,9 @@ impl State {
         if actor.is_human_user() {
             return Ok(());
         }
-        let strict = self
-            .coverage_with_policy_filter(actor, command, |policy| policy.emergency_needs_person);
+        let strict = self.required_approval_with_policy_filter(actor, command, |policy| {
+            policy.emergency_needs_person
+        });
         let Some(Covered { policy, .. }) = strict else { return Ok(()) };
         Err(Rejection::Denied {
             problem: format!("policy {policy} allows no emergency change by a workload or a token"),

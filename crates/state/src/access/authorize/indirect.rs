@@ -60,7 +60,9 @@ impl State {
                 let Some(stored) = self.data.services.get(service) else { return Ok(None) };
                 let registrant = self.registrant(actor, service);
                 let mut pools = stored.spec.pools.iter().filter(|known| known.name == *pool);
-                pools.try_for_each(|pool| registrant.check_may_report(pool)).map(|()| None)
+                pools
+                    .try_for_each(|pool| registrant.check_may_report_pool_status(pool))
+                    .map(|()| None)
             }
             Command::ApplyResource { resource, .. } => {
                 self.may_quiet_routes(actor, resource).map(|()| None)

@@ -28,7 +28,7 @@ impl State {
         subject: &str,
         reason: &str,
     ) -> Result<Reply, Rejection> {
-        check_subject(subject)?;
+        check_subject_syntax(subject)?;
         if reason.len() > LONGEST_REASON {
             return Err(invalid("reason", "it must have at most 500 bytes"));
         }
@@ -76,7 +76,7 @@ impl State {
     }
 }
 
-fn check_subject(subject: &str) -> Result<(), Rejection> {
+fn check_subject_syntax(subject: &str) -> Result<(), Rejection> {
     let name = subject.strip_prefix("user:").or_else(|| subject.strip_prefix("workload:"));
     let is_illegal = |letter: char| letter == '*' || letter.is_control();
     let is_name =

@@ -43,8 +43,8 @@ impl State {
                 return Ok(Reply::Stored { revision: state.revision, changed: false });
             }
         }
-        registrant.check_owns(state, &endpoint.name)?;
-        self.check_admission(actor, &state.spec, &[(pool, endpoint)])?;
+        registrant.check_owns_endpoint(state, &endpoint.name)?;
+        self.check_pool_admission(actor, &state.spec, &[(pool, endpoint)])?;
         spec.check_takes_registrations().map_err(Rejection::InvalidSpec)?;
         let Some(target) = spec.pools.iter_mut().find(|candidate| candidate.name == *pool) else {
             return Err(not_found("pool", format!("{pool} of service {id}")));

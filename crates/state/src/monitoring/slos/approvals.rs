@@ -58,7 +58,7 @@ impl State {
         self.check_right_to(actor, &to_approve(resource), Some(&resource.spec))?;
         self.index
             .rights
-            .same_person_rule()
+            .user_identity_matcher()
             .require_human_user(actor, "approve an exclusion or a waiver")?;
         self.check_approver_is_not_author(actor, resource)
     }
@@ -76,15 +76,15 @@ impl State {
         if *author == actor.name {
             return Ok(());
         }
-        let persons = self.index.rights.same_person_rule();
+        let persons = self.index.rights.user_identity_matcher();
         let key = DeclarationKey::Resource(resource.key());
         let revisions = self.data.revisions.get(&key.to_string());
         let is_writer = |writer: &Actor| {
-            writer.name == *author && persons.may_control_actor(&actor.name, writer)
+            writer.name == *author && persons.may_be_actor_or_token_issuer(&actor.name, writer)
         };
         let has_written = revisions
             .is_some_and(|all| all.iter().filter_map(|one| one.actor.as_ref()).any(is_writer));
-        if has_written || persons.may_control_actor(author, actor) {
+        if has_written || persons.may_be_actor_or_token_issuer(author, actor) {
             let problem =
                 format!("{} cannot be the second person for an exclusion of {author}", actor.name);
             let next_step =

@@ -35,7 +35,7 @@ pub(super) fn update_endpoint_histories(
     };
     let mut named = Vec::new();
     for member in journey.services.iter().filter_map(|id| data.services.get(id)) {
-        let prefix = Trails::key_prefix(slo, &member.spec.id);
+        let prefix = Trails::endpoint_name_prefix(slo, &member.spec.id);
         let key = |name: &str| format!("{prefix}{name}");
         let sights =
             endpoint_states(data, member, slo, &|name| trails.endpoints.contains_key(&key(name)));

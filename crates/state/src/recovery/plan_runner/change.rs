@@ -305,7 +305,7 @@ impl State {
         run: &PlanRun,
         name: &str,
     ) -> Result<(), Rejection> {
-        let persons = self.index.rights.same_person_rule();
+        let persons = self.index.rights.user_identity_matcher();
         persons.require_human_user(actor, "approve this step")?;
         let mut starter = run.by.clone();
         let is_starter = if self.data.logic_version < ANOTHER_PERSON {
@@ -318,7 +318,7 @@ impl State {
             {
                 starter.name.clone_from(&drill.by);
             }
-            persons.may_control_actor(&actor.name, &starter)
+            persons.may_be_actor_or_token_issuer(&actor.name, &starter)
         };
         if is_starter || actor.kind != ActorKind::Person {
             let problem = format!("{name} needs a person other than {}", starter.name);

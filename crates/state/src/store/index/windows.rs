@@ -88,7 +88,9 @@ impl WindowIndex {
             None => self.downtimes.remove(&key.name),
         };
         self.steering.remove(&key.name);
-        if let Some(covers) = covers.filter(|_| effects.iter().any(|effect| effect.steers())) {
+        if let Some(covers) =
+            covers.filter(|_| effects.iter().any(|effect| effect.affects_dns_answers()))
+        {
             let window = SteeringWindow {
                 covers,
                 drains: has(Effect::Drain),

@@ -203,7 +203,7 @@ impl State {
         let arrivals = come.iter().filter_map(|new| service.endpoint(&new.name));
         let arrivals: Vec<_> = arrivals.map(|(pool, endpoint)| (&pool.name, endpoint)).collect();
         self.service(&service.id)
-            .and_then(|stored| self.check_addresses(&stored.spec, &arrivals))
+            .and_then(|stored| self.check_endpoint_addresses(&stored.spec, &arrivals))
             .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))?;
         self.ask_rules_of_endpoints(service)
             .or_else(|refusal| refuse(UpdateCode::Refused, format!("{refusal}")))?;

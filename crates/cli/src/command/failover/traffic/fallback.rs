@@ -3,7 +3,7 @@
 mod execute;
 mod preview;
 
-use holdfast_present::traffic::{self, Change, Description, Situation};
+use holdfast_present::traffic::{self, Change, Situation, TrafficChangeDescription};
 
 use super::{Args, after_old_ttl, concurrent_change_error, confirm, missing_target_error, report};
 use crate::client::Client;
@@ -20,11 +20,11 @@ pub(super) async fn run(
     let mut change = plan(args, &before)?;
     if change.steps.is_empty() {
         traffic::verify(&before, &change)?;
-        let nothing = Description::from_client_steps(&change, Vec::new());
+        let nothing = TrafficChangeDescription::from_client_steps(&change, Vec::new());
         return session.finish(&report::outcome(&before, &before, &nothing, common.dry_run));
     }
     let dns = preview::dns_changes(client, &before, &change, common).await?;
-    let preview = Description::from_client_steps(&change, dns);
+    let preview = TrafficChangeDescription::from_client_steps(&change, dns);
     if common.dry_run {
         let printed = session.finish(&report::preview(&before, &preview, common.lower_ttl));
         traffic::predict(&before, &change)?;
@@ -39,7 +39,7 @@ pub(super) async fn run(
         }
     }
     let after = execute::run(client, &before, &change, common).await?;
-    let done = Description::from_client_steps(&change, preview.dns);
+    let done = TrafficChangeDescription::from_client_steps(&change, preview.dns);
     session.finish(&report::outcome(&before, &after, &done, false))
 }
 

@@ -1,7 +1,9 @@
 //! What the traffic commands print: the preview, and the result with its expiry and its undo.
 
 use holdfast_present::events::sentence;
-use holdfast_present::traffic::{Description, DnsChange, Goal, Purpose, Scope, Situation};
+use holdfast_present::traffic::{
+    DnsChange, Goal, Purpose, Scope, Situation, TrafficChangeDescription,
+};
 use holdfast_types::PoolName;
 use holdfast_types::spec::{Mode, Policy};
 use holdfast_wire::pb::v1 as pb;
@@ -14,7 +16,11 @@ use crate::{clock, humanize};
 const MAX_NAMED: usize = 5;
 
 /// The steps and the DNS change, before anything is sent.
-pub(super) fn preview(now: &Situation, change: &Description, lowers_ttl: bool) -> Page {
+pub(super) fn preview(
+    now: &Situation,
+    change: &TrafficChangeDescription,
+    lowers_ttl: bool,
+) -> Page {
     let records = |records: &[String]| match records {
         [] => "SERVFAIL".into(),
         records => humanize::first(records, MAX_NAMED).into(),
@@ -35,7 +41,7 @@ pub(super) fn preview(now: &Situation, change: &Description, lowers_ttl: bool) -
 pub(super) fn outcome(
     before: &Situation,
     after: &Situation,
-    change: &Description,
+    change: &TrafficChangeDescription,
     is_dry_run: bool,
 ) -> Page {
     let mut lines = vec![headline(before, after, change)];
@@ -53,13 +59,13 @@ pub(super) fn outcome(
 }
 
 /// A change that was made, if the service cannot be read afterwards.
-pub(super) fn accepted(before: &Situation, change: &Description) -> Page {
+pub(super) fn accepted(before: &Situation, change: &TrafficChangeDescription) -> Page {
     let text = format!("The cluster accepted the request to {}.", change.action);
     let warning = format!("the result could not be read (holdfast status {})", before.spec.id);
     Page::line(data(before, change, false), text).warnings([warning])
 }
 
-fn data(before: &Situation, change: &Description, is_dry_run: bool) -> Value {
+fn data(before: &Situation, change: &TrafficChangeDescription, is_dry_run: bool) -> Value {
     json!({
         "service": before.spec.id.to_string(),
         "dry_run": is_dry_run,
@@ -69,7 +75,7 @@ fn data(before: &Situation, change: &Description, is_dry_run: bool) -> Value {
     })
 }
 
-fn headline(before: &Situation, after: &Situation, change: &Description) -> String {
+fn headline(before: &Situation, after: &Situation, change: &TrafficChangeDescription) -> String {
     let id = &after.spec.id;
     let is_done = change.steps.is_empty();
     let answer = match after.status.writer.as_ref().filter(|writer| !writer.outage.is_empty()) {
@@ -211,7 +217,11 @@ fn remaining(now: &Situation, goal: &Goal) -> Vec<String> {
     unhealthy.take(MAX_NAMED).chain(windows).chain(away).collect()
 }
 
-fn undo(before: &Situation, change: &Description, stored: Option<&pb::Override>) -> Option<String> {
+fn undo(
+    before: &Situation,
+    change: &TrafficChangeDescription,
+    stored: Option<&pb::Override>,
+) -> Option<String> {
     let id = &before.spec.id;
     let from = |to: &PoolName| {
         before.current().filter(|from| from.name != *to && Some(*from) != before.preferred())

@@ -100,7 +100,7 @@ async fn covered_in(client: &mut Client, spec: &ResourceSpec) -> Result<Covered,
         return Ok(covered);
     }
     let services = service::declared(client, "", false).await?;
-    if effects.unwrap_or_default().iter().any(|effect| effect.steers()) {
+    if effects.unwrap_or_default().iter().any(|effect| effect.affects_dns_answers()) {
         covered.unknown_labels = unknown_labels(&services, &matchers);
     }
     if effects.unwrap_or_default().contains(&Effect::Drain) {
@@ -161,7 +161,7 @@ fn full_drain_warning(services: &[Service], matchers: &Matchers) -> Option<Strin
 fn kept_writer(service: &Service, matchers: &Matchers) -> Option<String> {
     let coverage = WindowCoverage::find(service, None, matchers)?;
     let id = &service.id;
-    coverage.may_keep_writer().then(|| {
+    coverage.drain_may_leave_writer_in_place().then(|| {
         format!(
             "a maintenance window cannot move the writer of {id} if promotion requires a plan; \
              run that plan before you stop the writer"

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Row;
 use crate::attribution::Step;
-use crate::kind::database::{Position, Replication, awaiting_standby_error, unhealthy};
+use crate::kind::database::{Replication, ReplicationPosition, awaiting_standby_error, unhealthy};
 
 pub(super) const SETTINGS: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('read_only', \
     'innodb_read_only', 'gtid_domain_id', 'gtid_current_pos', 'wsrep_on', 'wsrep_provider', \
@@ -91,7 +91,7 @@ impl Variables {
     }
 
     /// Returns the number of finished commits if others wait for a replica. Errors: too few replicas are connected.
-    pub(super) fn semi_sync_progress(&self) -> Step<Option<u64>> {
+    pub(super) fn commit_count_if_awaiting_replica(&self) -> Step<Option<u64>> {
         if !self.requires_replicas() || self.text("rpl_semi_sync_master_status") != "ON" {
             return Ok(None);
         }
@@ -108,7 +108,7 @@ impl Variables {
     }
 
     /// Returns MariaDB's positions: a primary's in the domain that it writes, and a replica's in all.
-    pub(super) fn replication_positions(&self) -> Vec<Position> {
+    pub(super) fn replication_positions(&self) -> Vec<ReplicationPosition> {
         // The nodes of a Galera cluster need not agree on GTIDs.
         if self.is_galera() {
             return Vec::new();
@@ -116,7 +116,7 @@ impl Variables {
         let all = self.text("gtid_current_pos").split(',').take(MAX_DOMAINS).filter_map(|gtid| {
             let (domain, rest) = gtid.split_once('-')?;
             let (_server, sequence) = rest.split_once('-')?;
-            Some(Position {
+            Some(ReplicationPosition {
                 log: domain.parse().ok()?,
                 timeline: 0,
                 offset: sequence.parse().ok()?,
