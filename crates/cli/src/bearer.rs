@@ -73,7 +73,9 @@ pub(crate) fn provider(challenge: &Challenge) -> Provider {
     }
     let courier = Courier::new(|_| Ok(())).with_outbound(outbound);
     Provider::new(challenge.issuer.clone(), courier, Arc::new(SystemClock))
-        .with_ca_advice("set SSL_CERT_FILE to a file with the identity provider's CA certificate")
+        .with_untrusted_ca_advice(
+            "set SSL_CERT_FILE to a file with the identity provider's CA certificate",
+        )
 }
 
 /// Converts an error of the identity provider. `what` completes "cannot …".

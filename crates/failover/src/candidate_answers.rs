@@ -50,7 +50,7 @@ impl<'a> CandidateAnswers<'a> {
     pub fn of(status: &'a ServiceStatus) -> Self {
         let (spec, floor) = (&*status.spec, status.ttl_floor);
         let endpoints: Vec<_> = spec.endpoints().collect();
-        let served = status.selection.served_names();
+        let served = status.selection.served_endpoint_names();
         let present =
             (0u16..).zip(&endpoints).filter(|(_, (_, endpoint))| served.contains(&endpoint.name));
         let present: Places = present.map(|(place, _)| place).collect();

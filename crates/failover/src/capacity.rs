@@ -66,7 +66,7 @@ pub fn available_capacity(
 
 /// Returns what remains of a capacity if each endpoint contributes `percent`.
 pub(crate) fn scale_capacity(pool: &Pool, capacity: u16, percent: impl Fn(&Endpoint) -> u8) -> u32 {
-    let (sum, whole) = actual_and_max_contribution(pool, percent);
+    let (sum, whole) = actual_and_max_percent_sum(pool, percent);
     u32::try_from(u64::from(capacity) * sum / whole).unwrap_or(u32::MAX)
 }
 
@@ -76,12 +76,12 @@ pub fn capacity_if_all_healthy(
     load: u64,
     percent: impl Fn(&Endpoint) -> u8,
 ) -> Option<u16> {
-    let (sum, whole) = actual_and_max_contribution(pool, percent);
+    let (sum, whole) = actual_and_max_percent_sum(pool, percent);
     (sum > 0).then(|| u16::try_from((load * whole).div_ceil(sum)).unwrap_or(u16::MAX))
 }
 
 /// Returns the sum of the endpoints' contributions, and the largest possible sum.
-fn actual_and_max_contribution(pool: &Pool, percent: impl Fn(&Endpoint) -> u8) -> (u64, u64) {
+fn actual_and_max_percent_sum(pool: &Pool, percent: impl Fn(&Endpoint) -> u8) -> (u64, u64) {
     let sum = pool.endpoints.iter().map(|endpoint| u64::from(percent(endpoint))).sum();
     (sum, u64::from(FULL) * pool.endpoints.len().max(1) as u64)
 }

@@ -49,7 +49,7 @@ pub fn degrades(spec: &Service, (name, check): (&CheckName, Verdict), endpoint: 
 }
 
 /// Returns `true` if a check degrades its service by failing some probes of an endpoint that is up.
-pub fn is_intermittent(
+pub fn is_check_failing_intermittently(
     spec: &Service,
     (check, failure_percent): (&CheckName, u8),
     endpoint: Verdict,

@@ -11,7 +11,7 @@ use holdfast_types::spec::{Address, AddressFamily, AllDown, Service};
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::family_index::FamilyIndex;
+use crate::family_index::AddressFamilyIndex;
 use crate::host_names::Hosts;
 use crate::quorum::Verdict;
 
@@ -152,13 +152,13 @@ impl Selection {
     }
 
     /// Returns the names of the served endpoints, for repeated lookups.
-    pub fn served_names(&self) -> BTreeSet<&EndpointName> {
+    pub fn served_endpoint_names(&self) -> BTreeSet<&EndpointName> {
         self.served.iter().map(|one| &one.endpoint).collect()
     }
 
     /// Returns the served endpoints whose clients a move between pools leads away.
     pub fn left_by<'a>(&'a self, to: &'a Self) -> impl Iterator<Item = &'a Served> {
-        let kept = (self.active == to.active).then(|| to.served_names());
+        let kept = (self.active == to.active).then(|| to.served_endpoint_names());
         let separate = self.family_index();
         self.served.iter().filter(move |one| match &kept {
             Some(kept) => !kept.contains(&one.endpoint),
@@ -167,8 +167,8 @@ impl Selection {
         })
     }
 
-    pub(crate) fn family_index(&self) -> FamilyIndex<'_> {
-        FamilyIndex::new(self.family.as_deref())
+    pub(crate) fn family_index(&self) -> AddressFamilyIndex<'_> {
+        AddressFamilyIndex::new(self.family.as_deref())
     }
 
     /// Returns the separate answer of a family, if it has one.
@@ -601,13 +601,13 @@ mod tests {
         for basis in [Basis::Healthy, Basis::AllDown] {
             let endpoints = Vec::from([served[2].endpoint.clone(), served[0].endpoint.clone()]);
             let answer = FamilyAnswer { family: AddressFamily::Ipv4, pool: None, endpoints, basis };
-            let index = FamilyIndex::new(Some(&answer));
+            let index = AddressFamilyIndex::new(Some(&answer));
             for one in &served {
                 let is_dead = basis == Basis::AllDown && answer.endpoints.contains(&one.endpoint);
-                assert_eq!(index.is_dead(&one.endpoint), is_dead);
+                assert_eq!(index.is_served_while_down(&one.endpoint), is_dead);
                 for family in AddressFamily::ALL {
                     assert_eq!(index.permits(one, family), answer.permits(one, family));
-                    assert!(FamilyIndex::new(None).permits(one, family));
+                    assert!(AddressFamilyIndex::new(None).permits(one, family));
                 }
             }
         }

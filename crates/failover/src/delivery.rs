@@ -142,7 +142,7 @@ impl DeliveryReport {
     pub const MAX_FOUND: usize = 32;
 
     /// Returns the addresses that replace those of an earlier report.
-    pub fn stored_addresses(&self) -> Option<&[Address]> {
+    pub fn addresses_to_store(&self) -> Option<&[Address]> {
         (1..=Self::MAX_FOUND).contains(&self.found.len()).then_some(self.found.as_slice())
     }
 
@@ -264,12 +264,12 @@ impl Delivery {
     }
 
     /// Returns the time at which the delivery will become overdue.
-    pub fn due(&self) -> Option<Timestamp> {
+    pub fn overdue_time(&self) -> Option<Timestamp> {
         self.lag.as_ref().filter(|lag| !lag.overdue).map(|lag| lag.since + OVERDUE_AFTER)
     }
 
     /// Starts a lag unless there is one, and returns it.
-    pub fn start_lag(&mut self, now: Timestamp) -> &mut DeliveryLag {
+    pub fn get_or_start_lag(&mut self, now: Timestamp) -> &mut DeliveryLag {
         let index = self.decided_index;
         self.lag.get_or_insert_with(|| DeliveryLag::new(index, now))
     }
@@ -287,7 +287,7 @@ impl Delivery {
     }
 
     /// Returns why a failover could not be written now.
-    pub fn failover_obstacle<'a>(&'a self, failing: &'a FailingProviders) -> Option<&'a str> {
+    pub fn failover_blocked_reason<'a>(&'a self, failing: &'a FailingProviders) -> Option<&'a str> {
         let problem = self.problem(failing);
         let problem = problem.filter(|it| !matches!(it.cause, LagCause::Pending | LagCause::Held));
         problem.map(|it| it.detail.as_str()).or(self.obstacle.as_deref())
@@ -374,7 +374,7 @@ impl Delivery {
         let differs = match &report.lag {
             Some(problem) => {
                 known.is_none_or(|known| known.cause != problem.cause)
-                    || report.stored_addresses().is_some_and(|it| Some(it) != known_addresses)
+                    || report.addresses_to_store().is_some_and(|it| Some(it) != known_addresses)
                     || report.is_empty.is_some_and(|is_empty| is_empty != was_empty)
             }
             None => !self.is_delivered() || self.ttl != report.ttl,

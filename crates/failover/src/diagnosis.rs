@@ -25,7 +25,7 @@ const MAX_FAILOVER_BACKOFF: Duration = Duration::from_secs(1800);
 
 /// A row of the table.
 #[derive(Debug)]
-pub struct Rule {
+pub struct DiagnosisRule {
     /// Name under which the row is stored.
     pub fault: WriterFault,
     /// Completes the sentence "The writer …".
@@ -38,15 +38,15 @@ pub struct Rule {
 }
 
 /// The table of symptom, evidence and action. The first row that applies counts.
-pub static RULES: [Rule; 7] = [
-    Rule {
+pub static RULES: [DiagnosisRule; 7] = [
+    DiagnosisRule {
         fault: WriterFault::Dead,
         symptom: "is dead",
         evidence: "Its heartbeat is missing, it refuses connections, or there is no route to it.",
         applies: |it| it.symptom == Symptom::Dead,
         remedy: Remedy::FailOver,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::AwaitsStandby,
         symptom: "is waiting for a standby",
         evidence: "Its check reports `awaits_standby`, or it reports `overloaded` while a standby \
@@ -58,35 +58,35 @@ pub static RULES: [Rule; 7] = [
         },
         remedy: Remedy::Detach,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::Overloaded,
         symptom: "is overloaded",
         evidence: "Its check reports `overloaded`, and test commits do not hang.",
         applies: |it| it.symptom == Symptom::Overloaded && it.test_commit != TestCommit::HungTwice,
         remedy: Remedy::Alert,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::Recurring,
         symptom: "is failing as the previous writer did",
         evidence: "The symptom that caused the last failover returned within 2 minutes.",
         applies: |it| it.is_held,
         remedy: Remedy::Alert,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::CannotDetach,
         symptom: "is waiting for a standby that cannot be detached",
         evidence: "Its check has reported `awaits_standby` for 20 s, or there is no hook to call.",
         applies: |it| it.symptom == Symptom::AwaitsStandby,
         remedy: Remedy::FailOver,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::CannotWrite,
         symptom: "cannot write to its disk",
         evidence: "Its check reports `unwritable`, or two test commits in a row hang.",
         applies: |it| it.symptom == Symptom::Unwritable || it.test_commit == TestCommit::HungTwice,
         remedy: Remedy::FailOver,
     },
-    Rule {
+    DiagnosisRule {
         fault: WriterFault::Failing,
         symptom: "is failing its checks",
         evidence: "A check times out, or fails in any other way.",
@@ -114,7 +114,7 @@ pub struct Evidence {
     pub can_detach: bool,
     /// `true` if commits may wait for a standby that is down, lags, or cannot take over.
     pub has_faulty_standby: bool,
-    /// `true` before [`LastFailover::hold_end_time`].
+    /// `true` before [`LastFailover::backoff_end_time`].
     pub is_held: bool,
 }
 
@@ -161,7 +161,7 @@ pub enum WriterFault {
 
 impl WriterFault {
     /// Returns the fault's row.
-    pub fn rule(self) -> &'static Rule {
+    pub fn rule(self) -> &'static DiagnosisRule {
         &RULES[self as usize]
     }
 }
@@ -316,7 +316,7 @@ impl LastFailover {
     /// Returns the time until which a writer with the same symptom is kept.
     ///
     /// Every hold ends, because the second server may have failed for a reason of its own.
-    pub fn hold_end_time(&self, diagnosis: &Diagnosis) -> Timestamp {
+    pub fn backoff_end_time(&self, diagnosis: &Diagnosis) -> Timestamp {
         let hold = INITIAL_FAILOVER_BACKOFF.saturating_mul(2_u32.saturating_pow(self.repeats));
         let until = self.at + hold.min(MAX_FAILOVER_BACKOFF);
         match (diagnosis.symptom, diagnosis.test_commit) {
@@ -338,7 +338,7 @@ mod tests {
     #[test]
     fn the_manual_prints_the_table() {
         let mut table = String::new();
-        for Rule { fault, symptom, evidence, remedy, .. } in &RULES {
+        for DiagnosisRule { fault, symptom, evidence, remedy, .. } in &RULES {
             assert_eq!(fault.rule().symptom, *symptom);
             let row = format!("| {symptom} | {evidence} | {} |\n", remedy.label());
             table.push_str(&row);

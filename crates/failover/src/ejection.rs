@@ -15,7 +15,7 @@ use holdfast_types::spec::{Policy, Pool, Service};
 
 /// An endpoint that is up, and that no override keeps from serving.
 #[derive(Debug, Clone, Copy)]
-pub struct Candidate<'a> {
+pub struct EjectionCandidate<'a> {
     /// Pool of the endpoint.
     pub pool: &'a Pool,
     /// Name of the endpoint.
@@ -28,7 +28,7 @@ pub struct Candidate<'a> {
     pub is_ejected: bool,
 }
 
-impl Candidate<'_> {
+impl EjectionCandidate<'_> {
     fn can_replace(&self, other: &Self) -> bool {
         let tolerated = if other.is_ejected { other.failure_percent } else { 0 };
         let has_families = self.families.iter().zip(&other.families).all(|(own, its)| own >= its);
@@ -37,10 +37,13 @@ impl Candidate<'_> {
 }
 
 /// Returns the candidates that are ejected from now on.
-pub fn ejected_endpoints(spec: &Service, candidates: &[Candidate<'_>]) -> BTreeSet<EndpointName> {
+pub fn ejected_endpoints(
+    spec: &Service,
+    candidates: &[EjectionCandidate<'_>],
+) -> BTreeSet<EndpointName> {
     let Some(limit) = spec.failover.max_failure_percent else { return BTreeSet::new() };
     let serves_one_pool = spec.policy == Policy::Failover;
-    let mut sharing_traffic: BTreeMap<_, Vec<&Candidate<'_>>> = BTreeMap::new();
+    let mut sharing_traffic: BTreeMap<_, Vec<&EjectionCandidate<'_>>> = BTreeMap::new();
     for candidate in candidates {
         let pool = serves_one_pool.then_some(&candidate.pool.name);
         sharing_traffic.entry((pool, candidate.families)).or_default().push(candidate);
@@ -66,7 +69,11 @@ pub fn ejected_endpoints(spec: &Service, candidates: &[Candidate<'_>]) -> BTreeS
 }
 
 /// Returns `true` if another pool has enough endpoints that can replace this one.
-fn has_standby(spec: &Service, candidates: &[Candidate<'_>], failing: &Candidate<'_>) -> bool {
+fn has_standby(
+    spec: &Service,
+    candidates: &[EjectionCandidate<'_>],
+    failing: &EjectionCandidate<'_>,
+) -> bool {
     spec.pools.iter().filter(|pool| pool.name != failing.pool.name).any(|pool| {
         let members = candidates.iter().filter(|candidate| candidate.pool.name == pool.name);
         members.filter(|member| member.can_replace(failing)).count() >= pool.min_up.into()

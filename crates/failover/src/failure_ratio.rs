@@ -40,7 +40,7 @@ impl FailureRatio {
     }
 
     /// Records a pass. `stayed_up` is `false` if the failures before it took the check down.
-    pub(crate) fn record_pass(&mut self, stayed_up: bool) {
+    pub(crate) fn record_successful_probe(&mut self, stayed_up: bool) {
         if core::mem::take(&mut self.has_pending_failure) && stayed_up {
             self.push(true);
         }
@@ -74,7 +74,7 @@ mod tests {
             match step {
                 'x' => ratio.record_failure(),
                 '!' => ratio.ignore_next_result(),
-                pass => ratio.record_pass(pass == '.'),
+                pass => ratio.record_successful_probe(pass == '.'),
             }
         }
         ratio.percent()

@@ -8,12 +8,12 @@ use holdfast_types::spec::AddressFamily;
 use crate::decision::{Basis, FamilyAnswer, Served};
 
 /// An index of a selection's [`FamilyAnswer`]. It allocates nothing if there is none.
-pub(crate) struct FamilyIndex<'a> {
+pub(crate) struct AddressFamilyIndex<'a> {
     answer: Option<&'a FamilyAnswer>,
     endpoints: BTreeSet<&'a EndpointName>,
 }
 
-impl<'a> FamilyIndex<'a> {
+impl<'a> AddressFamilyIndex<'a> {
     pub(crate) fn new(answer: Option<&'a FamilyAnswer>) -> Self {
         let endpoints = answer.map_or_else(BTreeSet::new, |it| it.endpoints.iter().collect());
         Self { answer, endpoints }
@@ -25,7 +25,7 @@ impl<'a> FamilyIndex<'a> {
     }
 
     /// Returns `true` if an endpoint is served only because all of its family are down.
-    pub(crate) fn is_dead(&self, endpoint: &EndpointName) -> bool {
+    pub(crate) fn is_served_while_down(&self, endpoint: &EndpointName) -> bool {
         self.answer.is_some_and(|it| it.basis == Basis::AllDown) && self.contains(endpoint)
     }
 

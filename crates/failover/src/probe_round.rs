@@ -72,7 +72,7 @@ impl RoundPlan {
     }
 
     /// Plans the round after a failure. Probes join as if answers took `soonest`, but have the time for `usual`.
-    pub(crate) fn with_overlap_after_failure(
+    pub(crate) fn with_overlapping_retries(
         self,
         soonest: Duration,
         usual: Duration,

@@ -138,7 +138,7 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
     // A dead endpoint acknowledges nothing, and no cache keeps an exclusive name.
     let exclusive = service.failover.exclusive.as_ref();
     let by_lease = exclusive.is_some();
-    let wait = exclusive.map_or(none, |rules| lease_wait(rules.lease, detection));
+    let wait = exclusive.map_or(none, |rules| lease_expiry_wait(rules.lease, detection));
     let old_ttl = if by_lease { Duration::ZERO } else { old_ttl };
     let publish = Term { worst: group.publish + wait.worst, median: group.publish + wait.median };
     let ttl = Term { worst: old_ttl, median: old_ttl / 2 };
@@ -148,7 +148,7 @@ pub fn predict(service: &Service, old_ttl: Duration, group: GroupTimes) -> Recov
 /// Returns the wait for a writer's lease after its failure was detected.
 ///
 /// The lease of a dead host runs during the detection. At worst, it is renewed until the withdrawal.
-fn lease_wait(lease: Duration, detection: Term) -> Term {
+fn lease_expiry_wait(lease: Duration, detection: Term) -> Term {
     let worst = over_after(lease);
     Term { worst, median: worst.saturating_sub(detection.median + renew_every(lease) / 2) }
 }

@@ -199,7 +199,7 @@ impl Sampler {
     }
 
     /// Notes that a hint prompts the next probe, which the failure ratio therefore omits.
-    pub fn mark_next_probe_as_hinted(&mut self) {
+    pub fn omit_next_probe_from_failure_ratio(&mut self) {
         self.failure_ratio.ignore_next_result();
     }
 
@@ -217,7 +217,7 @@ impl Sampler {
                 if matches!(self.run, Run::Passes(_)) {
                     self.round_trip.answered(sample.latency);
                 }
-                self.failure_ratio.record_pass(before == ObserverState::Up);
+                self.failure_ratio.record_successful_probe(before == ObserverState::Up);
                 self.pass(sample, wall);
             }
             Finding::Fail(failure) => {
@@ -236,7 +236,7 @@ impl Sampler {
     /// Records that a probe was still unanswered when a later one of its round passed.
     ///
     /// It counts towards the failure ratio, but not towards `fall`.
-    pub fn record_overtaken_probe(&mut self) {
+    pub fn record_unanswered_probe(&mut self) {
         self.failure_ratio.record_failure();
     }
 
@@ -332,7 +332,7 @@ impl Sampler {
         let has_recovered = self.state == ObserverState::Up && self.latest[0].get() <= soonest / 2;
         let usual = if has_recovered { soonest } else { usual };
         if failures > 0 {
-            return alone.with_overlap_after_failure(soonest, usual, confirm, lacking);
+            return alone.with_overlapping_retries(soonest, usual, confirm, lacking);
         }
         alone.joined(usual, confirm, lacking).hinting(!self.is_bursting())
     }

@@ -24,7 +24,7 @@ use holdfast_types::stored;
 
 use crate::answers::{Pick, RecordSet};
 use crate::decision::{FamilyAnswer, Served};
-use crate::family_index::FamilyIndex;
+use crate::family_index::AddressFamilyIndex;
 use crate::host_names::Hosts;
 use crate::steer::{self, Compiled, Latencies, Placed};
 
@@ -94,9 +94,9 @@ impl<'a> SetBuilder<'a> {
             return Vec::from([self.set(&names, one, |s| address_data(&s.address))]);
         }
         let mut sets = self.address_sets(served);
-        let separate = FamilyIndex::new(self.separate);
+        let separate = AddressFamilyIndex::new(self.separate);
         // Clients of both families share these records, so they omit the dead endpoints of one.
-        let lives = |s: &&Served| !separate.is_dead(&s.endpoint);
+        let lives = |s: &&Served| !separate.is_served_while_down(&s.endpoint);
         let all: Vec<&Served> = served.iter().filter(lives).collect();
         if !all.is_empty() {
             sets.push(self.set(&all, Spread::All, |s| srv_data(spec, s)));
@@ -172,7 +172,7 @@ impl<'a> SetBuilder<'a> {
         family: Option<AddressFamily>,
     ) -> BTreeSet<&'s EndpointName> {
         let family = family.filter(|_| !self.is_cname(served));
-        let separate = FamilyIndex::new(self.separate);
+        let separate = AddressFamilyIndex::new(self.separate);
         let candidates = served.iter().filter(|one| {
             family.is_none_or(|family| {
                 self.ips(one, &separate).any(|ip| AddressFamily::of(ip) == family)
@@ -182,7 +182,9 @@ impl<'a> SetBuilder<'a> {
             candidates.zip(0..).map(|(served, record)| Placed { served, record }).collect();
         let spread = self.policy.spread();
         let groups: Vec<Vec<u16>> = match &self.steering {
-            Some(rules) => rules.of(&placed, spread).reachable_groups().map(Vec::from).collect(),
+            Some(rules) => {
+                rules.of(&placed, spread).reachable_record_groups().map(Vec::from).collect()
+            }
             None => Vec::from([placed.iter().map(|one| one.record).collect()]),
         };
         let mut reachable = BTreeSet::new();
@@ -204,7 +206,7 @@ impl<'a> SetBuilder<'a> {
         // A sticky client keeps one address, and no set is larger than one of IP endpoints can be.
         let most =
             if spread == Spread::Sticky { 1 } else { Service::MAX_ENDPOINTS / served.len().max(1) };
-        let separate = FamilyIndex::new(self.separate);
+        let separate = AddressFamilyIndex::new(self.separate);
         let mut flattened = Vec::new();
         for one in served {
             let ips = || {
@@ -225,7 +227,7 @@ impl<'a> SetBuilder<'a> {
     fn ips<'s>(
         &'s self,
         one: &'s Served,
-        separate: &'s FamilyIndex<'s>,
+        separate: &'s AddressFamilyIndex<'s>,
     ) -> impl Iterator<Item = IpAddr> {
         let is_answered = move |ip: &IpAddr| separate.permits(one, AddressFamily::of(*ip));
         self.hosts.ips(&one.address).iter().copied().filter(is_answered)

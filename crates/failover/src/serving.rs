@@ -74,7 +74,7 @@ impl Serving {
     pub fn of(spec: &Service, selection: &Selection, answered: &[Served], hosts: &Hosts) -> Self {
         let separate = selection.family_index();
         // Like SRV records, this omits the dead endpoints that only one address family gets.
-        let lives = |one: &&Served| !separate.is_dead(&one.endpoint);
+        let lives = |one: &&Served| !separate.is_served_while_down(&one.endpoint);
         let mut served: BTreeMap<_, _> =
             answered.iter().filter(lives).map(|one| (&one.endpoint, one)).collect();
         if served.is_empty() {

@@ -141,19 +141,19 @@ impl Writer {
         let rule = diagnosis.fault.rule();
         let last = self.last_failover_for_symptom(diagnosis.symptom);
         let last = last.filter(|_| diagnosis.fault == WriterFault::Recurring);
-        let until = last.map(|last| format!(" until {}", last.hold_end_time(&diagnosis)));
+        let until = last.map(|last| format!(" until {}", last.backoff_end_time(&diagnosis)));
         let until = until.unwrap_or_default();
         let name = &self.endpoint.endpoint;
         Some(format!("{name} {} (action: {}{until})", rule.symptom, rule.remedy.label()))
     }
 
     /// Returns why the guard of an endpoint cannot run the switchover hook.
-    pub fn guard_problem(&self, name: &EndpointName) -> Option<&str> {
+    pub fn guard_hook_error(&self, name: &EndpointName) -> Option<&str> {
         self.guard_checks.get(name)?.problem.as_deref()
     }
 
     /// Returns the endpoints whose guards cannot run the switchover hook, with the errors.
-    pub fn failing_guards(&self) -> impl Iterator<Item = (&EndpointName, &str)> {
+    pub fn guard_hook_errors(&self) -> impl Iterator<Item = (&EndpointName, &str)> {
         self.guard_checks.iter().filter_map(|(name, it)| Some((name, it.problem.as_deref()?)))
     }
 

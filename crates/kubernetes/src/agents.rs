@@ -75,7 +75,7 @@ impl Agents {
         };
         let client = client.numbered(RequestId(uuid::Uuid::new_v4().as_u128()));
         let asked = client.call("reach Holdfast", async |channel| {
-            final_outcome_or_retry(send(channel, client.request(message.clone())).await)
+            separate_retryable_errors(send(channel, client.request(message.clone())).await)
         });
         let answer = asked.await.map_err(|failure| unavailable(&failure))?;
         self.client.prefer(&client.last_asked());
@@ -93,7 +93,7 @@ fn log(text: &str) {
 }
 
 /// Wraps a final outcome for the registrar. Errors: another agent may succeed.
-fn final_outcome_or_retry<R>(
+fn separate_retryable_errors<R>(
     outcome: Result<Response<R>, Status>,
 ) -> Result<Response<Result<Response<R>, Status>>, Status> {
     match outcome {

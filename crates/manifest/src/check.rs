@@ -31,9 +31,9 @@ use holdfast_types::spec::{Check, CheckKind, DatabaseEngine, SpecError};
 use serde::de::value::{self, StrDeserializer};
 use serde::{Deserialize, Serialize};
 
-pub use self::common::ineffective_keys;
+pub use self::common::ineffective_manifest_keys;
 use self::expect::Expect;
-use self::keys::{KeyGroup as _, key_groups};
+use self::keys::{ManifestKeyGroup as _, key_groups};
 use self::tls::TlsForm;
 use crate::Resolver;
 use crate::duration::Span;
@@ -79,25 +79,25 @@ pub(super) struct CheckForm {
     name: CheckName,
     /// The protocol of the probes.
     r#type: Type,
-    keys: CheckKeys,
+    keys: CheckManifestKeys,
 }
 
 // Keys are exported in this order.
 key_groups! {
-    struct CheckKeys {
-        common: common::CommonKeys,
-        http: http::HttpKeys,
-        transaction: transaction::TransactionKeys,
-        icmp: icmp::IcmpKeys,
-        promql: promql::PromqlKeys,
-        command: command::CommandKeys,
-        domain: domain::DomainKeys,
-        tcp: tcp::TcpKeys,
-        grpc: grpc::GrpcKeys,
-        dns: dns::DnsKeys,
-        heartbeat: heartbeat::HeartbeatKeys,
-        database: database::DatabaseKeys,
-        tables: tables::TableKeys,
+    struct CheckManifestKeys {
+        common: common::CommonManifestKeys,
+        http: http::HttpManifestKeys,
+        transaction: transaction::TransactionManifestKeys,
+        icmp: icmp::IcmpManifestKeys,
+        promql: promql::PromqlManifestKeys,
+        command: command::CommandManifestKeys,
+        domain: domain::DomainManifestKeys,
+        tcp: tcp::TcpManifestKeys,
+        grpc: grpc::GrpcManifestKeys,
+        dns: dns::DnsManifestKeys,
+        heartbeat: heartbeat::HeartbeatManifestKeys,
+        database: database::DatabaseManifestKeys,
+        tables: tables::NestedManifestKeys,
     }
 }
 
@@ -134,7 +134,7 @@ impl CheckForm {
                 ));
             }
         }
-        if expect.is_some_and(Expect::has_several_body_keys) {
+        if expect.is_some_and(Expect::has_several_body_fields) {
             let problem = "use only one of body_contains, body_matches and body_pointer; use \
              expect.assertions for more";
             return Err(("expect", problem.into()));
@@ -171,7 +171,7 @@ impl CheckForm {
 
     /// Returns the keys of a check's type, without those of its timing and effect.
     fn from_kind(name: &CheckName, kind: &CheckKind) -> Self {
-        let mut keys = CheckKeys::default();
+        let mut keys = CheckManifestKeys::default();
         match kind {
             CheckKind::Http(check) => http::export(check, &mut keys),
             CheckKind::Transaction(check) => transaction::export(check, &mut keys),

@@ -160,7 +160,7 @@ impl RegexSizeEstimator {
             Ast::Empty(_) | Ast::Literal(_) | Ast::Assertion(_) => 1,
             Ast::Dot(_) => WIDE_COST,
             Ast::ClassPerl(class) => perl_class_size(class),
-            Ast::ClassUnicode(_) => self.count_wide_class(UNICODE_CLASS_COST),
+            Ast::ClassUnicode(_) => self.record_large_character_class(UNICODE_CLASS_COST),
             Ast::ClassBracketed(class) if class.negated => {
                 WIDE_COST + self.class_set_size(&class.kind)
             }
@@ -195,24 +195,26 @@ impl RegexSizeEstimator {
     fn class_item_size(&mut self, item: &ClassSetItem) -> u64 {
         match item {
             ClassSetItem::Range(range) if !range.end.c.is_ascii() => {
-                self.count_wide_class(WIDE_COST)
+                self.record_large_character_class(WIDE_COST)
             }
-            ClassSetItem::Ascii(class) if class.negated => self.count_wide_class(WIDE_COST),
+            ClassSetItem::Ascii(class) if class.negated => {
+                self.record_large_character_class(WIDE_COST)
+            }
             ClassSetItem::Perl(class) if class.negated => {
-                self.count_wide_class(perl_class_size(class))
+                self.record_large_character_class(perl_class_size(class))
             }
             ClassSetItem::Perl(class) => perl_class_size(class),
-            ClassSetItem::Unicode(_) => self.count_wide_class(UNICODE_CLASS_COST),
+            ClassSetItem::Unicode(_) => self.record_large_character_class(UNICODE_CLASS_COST),
             ClassSetItem::Bracketed(class) => {
                 let size = self.class_set_size(&class.kind);
-                self.count_wide_class(WIDE_COST + size)
+                self.record_large_character_class(WIDE_COST + size)
             }
             ClassSetItem::Union(all) => all.items.iter().map(|one| self.class_item_size(one)).sum(),
             _ => 1,
         }
     }
 
-    fn count_wide_class(&mut self, size: u64) -> u64 {
+    fn record_large_character_class(&mut self, size: u64) -> u64 {
         self.wide_classes += 1;
         size
     }

@@ -110,7 +110,7 @@ impl ManifestError {
     }
 
     /// Like [`Self::next_step`], for a client of the API.
-    pub fn next_step_for_api(&self) -> String {
+    pub fn advice_for_api_client(&self) -> String {
         let step = match self {
             Self::Printed { .. } => return self.next_step(),
             Self::RequestLimit { .. } => "split the manifests into several requests",

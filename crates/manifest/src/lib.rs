@@ -72,7 +72,7 @@ use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 use serde_saphyr::NonFiniteFloatPolicy;
 
-pub use self::check::ineffective_keys;
+pub use self::check::ineffective_manifest_keys;
 pub use self::error::{ErrorCause, ManifestError, TextPosition};
 pub use self::guards::with_empty_keys;
 use self::metadata::Metadata;
@@ -363,7 +363,7 @@ fn yaml_error(text: &str, (place, message): ParserError) -> ManifestError {
     }
     let refusal = |changed: &str| {
         // The change can turn a quoted text into aliases that no limit has seen.
-        if untrusted::expands_beyond_its_length(changed) {
+        if untrusted::has_excessive_alias_expansion(changed) {
             return None;
         }
         yaml_documents(changed).err().map(|(_, words)| words)

@@ -23,12 +23,12 @@ pub use self::label_values::{KnownLabelValues, matchers_of, parse_matchers};
 pub use self::labels::{
     declared_by, label_name_warnings, matcher_value_warnings, unknown_label_warnings,
 };
-pub use self::owners::{missing_owner_keys, review_due};
+pub use self::owners::{missing_owner_fields, review_due};
 pub use self::records::zone_warnings;
 pub use self::targets::{
     MAX_NAME_LOOKUPS, is_missing, missing_target_warning, names_of_services, undeclared,
 };
-use crate::check::ineffective_keys;
+use crate::check::ineffective_manifest_keys;
 
 /// Endpoints or records that a warning names.
 pub const MAX_NAMED: usize = 8;
@@ -54,13 +54,13 @@ pub fn of_service(service: &Service, floor: Floor, now: Timestamp) -> Vec<String
     {
         doubts.extend(missed_rto_warning(&service.id, &missed.to_string()));
     }
-    let idle = service.checks.iter().map(|check| (&check.name, ineffective_keys(check)));
+    let idle = service.checks.iter().map(|check| (&check.name, ineffective_manifest_keys(check)));
     doubts.extend(idle.filter(|(_, keys)| !keys.is_empty()).map(|(check, keys)| {
         let (id, keys) = (&service.id, keys.join(", "));
         format!("service {id}: only ttl applies to heartbeat check {check}; remove {keys}")
     }));
     doubts.extend(checks::of_checks(service));
-    let lacking = missing_owner_keys(service);
+    let lacking = missing_owner_fields(service);
     if !lacking.is_empty() {
         let (id, keys) = (&service.id, lacking.join(" and "));
         doubts.push(format!(

@@ -20,7 +20,7 @@ const MAX_FAILURE_PERCENT: u8 = 40;
 
 /// The variants of the manifest that one command line can have created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Defaults {
+pub enum DefaultsVersion {
     Current,
     /// For a cluster whose version is below `FAILURE_RATIO`.
     WithoutFailureRatio,
@@ -135,7 +135,7 @@ impl NewService {
     /// The manifest in YAML, without the keys that keep their defaults.
     ///
     /// A pool that is named after one of `regions` is in that region, unless it names another.
-    pub fn to_manifest(&self, defaults: Defaults, regions: &[String]) -> String {
+    pub fn to_manifest(&self, defaults: DefaultsVersion, regions: &[String]) -> String {
         let mut lines = vec!["apiVersion: holdfast/v1".to_owned(), "kind: Service".to_owned()];
         let name = quoted(self.id.name());
         let labels = self.labels.iter().map(|(key, it)| format!("{}: {}", quoted(key), quoted(it)));
@@ -167,28 +167,28 @@ impl NewService {
         }
         lines.push(format!(
             "  checks:\n    - {{ {} }}",
-            self.health_check_keys(defaults).join(", ")
+            self.health_check_yaml_fields(defaults).join(", ")
         ));
-        if defaults == Defaults::Current {
+        if defaults == DefaultsVersion::Current {
             lines.push(format!("  failover: {{ max_failure_percent: {MAX_FAILURE_PERCENT} }}"));
         }
         lines.join("\n") + "\n"
     }
 
-    fn health_check_keys(&self, defaults: Defaults) -> Vec<String> {
+    fn health_check_yaml_fields(&self, defaults: DefaultsVersion) -> Vec<String> {
         let NewCheck { protocol, path, host } = &self.check;
         let mut keys = vec![format!("name: {protocol}"), format!("type: {protocol}")];
         keys.extend(path.iter().map(|path| format!("path: {}", quoted(path))));
         if let Some(host) = host {
             keys.push(format!("host: {}", quoted(host)));
-        } else if !self.check.is_tcp() && defaults != Defaults::Legacy {
+        } else if !self.check.is_tcp() && defaults != DefaultsVersion::Legacy {
             let host = self.dns.iter().map(|name| name.as_str().trim_end_matches('.'));
             keys.extend(host.map(|host| format!("host: {}", quoted(host))));
         }
         keys.extend(
             self.interval.map(|interval| format!("interval: {}", format_duration(interval))),
         );
-        let is_fast = self.fast || defaults == Defaults::Legacy;
+        let is_fast = self.fast || defaults == DefaultsVersion::Legacy;
         if !is_fast {
             let confirm = self
                 .interval

@@ -118,13 +118,13 @@ fn in_words(message: String, text: &str, position: Option<Position>) -> String {
 }
 
 /// The YAML parser's name for the limit that a text exceeds.
-pub(super) fn breached_limit(message: &str) -> Option<&str> {
+pub(super) fn exceeded_yaml_limit(message: &str) -> Option<&str> {
     message.strip_prefix("budget breached: ")?.split(' ').next()
 }
 
 /// What is said of a text that exceeds a limit of the parser of YAML.
 pub(super) fn beyond_limit(message: &str) -> Option<String> {
-    let words = match breached_limit(message)? {
+    let words = match exceeded_yaml_limit(message)? {
         "Depth" => {
             let deepest = AlertRoute::DEEPEST;
             let words = "values are nested too deeply here; an AlertRoute has at most";

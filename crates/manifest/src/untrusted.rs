@@ -59,7 +59,7 @@ pub fn parse_untrusted(
         if text.lines().filter(|line| line.starts_with("kind:")).count() > MAX_REQUEST_DOCUMENTS {
             return Err(limit_exceeded_errors(MAX_REQUEST_DOCUMENTS, "documents"));
         }
-        scan::<narrow::KeyLimitCheck>(&text, yaml_node_limit(&text))
+        scan::<narrow::MappingSizeCheck>(&text, yaml_node_limit(&text))
             .map_err(|error| vec![truncate_error(convert_scan_error(&text, is_json, error))])?;
     }
     variables::current(|variables| variables.pass_over(&text));
@@ -121,13 +121,14 @@ fn scan<T: DeserializeOwned>(text: &str, max_nodes: usize) -> Result<(), ParserE
 }
 
 /// Whether aliases give a YAML text more nodes than it has bytes.
-pub(crate) fn expands_beyond_its_length(text: &str) -> bool {
-    let is_limit = |(_, message): ParserError| parse_errors::breached_limit(&message).is_some();
+pub(crate) fn has_excessive_alias_expansion(text: &str) -> bool {
+    let is_limit =
+        |(_, message): ParserError| parse_errors::exceeded_yaml_limit(&message).is_some();
     text.contains('*') && scan::<IgnoredAny>(text, text.trim_start().len()).is_err_and(is_limit)
 }
 
 fn convert_scan_error(text: &str, is_json: bool, (place, message): ParserError) -> ManifestError {
-    let limit = match parse_errors::breached_limit(&message) {
+    let limit = match parse_errors::exceeded_yaml_limit(&message) {
         Some("Documents") => Some((MAX_REQUEST_DOCUMENTS, "documents")),
         Some("Nodes" | "Events") => {
             Some((yaml_node_limit(text), "keys and values, with aliases expanded"))

@@ -71,7 +71,7 @@ impl Courier {
     }
 
     /// Asks a webhook whether it accepts the change that `data` describes.
-    pub async fn request_validation(
+    pub async fn call_validation_webhook(
         &self,
         hook: &Hook,
         cluster: &str,

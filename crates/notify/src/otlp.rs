@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use crate::delivery::{Delivery, cleaned};
 use crate::http::{Answer, Post};
 use crate::secret::Secret;
-use crate::tls::read_authorities;
+use crate::tls::parse_ca_certificates;
 
 /// `SPAN_KIND_INTERNAL`: work that is neither side of a request.
 const INTERNAL: u8 = 1;
@@ -97,7 +97,7 @@ impl OtlpCollector {
         let header = |secret: &Secret| ("authorization", secret.reveal().to_owned());
         Ok(Post {
             headers: self.authorization.iter().map(header).collect(),
-            authorities: read_authorities("ca", self.ca_pem.as_deref())?,
+            authorities: parse_ca_certificates("ca", self.ca_pem.as_deref())?,
             ..Post::json(&self.url, "", &body, at)?
         })
     }

@@ -19,7 +19,7 @@ use url::Url;
 use crate::delivery::Delivery;
 use crate::proxy::Proxies;
 use crate::secret::Secret;
-use crate::tls::{CERT_FILE_VARIABLE, authorities_in, identity_in, read_authorities};
+use crate::tls::{CERT_FILE_VARIABLE, authorities_in, identity_in, parse_ca_certificates};
 
 /// The age at which files are read again.
 const FRESH: Duration = Duration::from_secs(60);
@@ -136,7 +136,7 @@ impl Outbound {
     fn read_ca(&self) -> Result<Option<String>, String> {
         let pem = self.ca.as_deref().map(read_certificates).transpose();
         let pem = pem.map_err(|why| format!("outbound.ca: {why}"))?;
-        read_authorities("outbound.ca", pem.as_deref())?;
+        parse_ca_certificates("outbound.ca", pem.as_deref())?;
         Ok(pem)
     }
 

@@ -19,7 +19,7 @@ use crate::delivery::{Delivery, cleaned};
 use crate::http::{Post, Stream};
 use crate::secret::Secret;
 use crate::text::hash_of;
-use crate::tls::read_authorities;
+use crate::tls::parse_ca_certificates;
 use crate::webhook::{SECRET_FORMAT, Webhook, signing_key};
 
 /// The time limit of one batch.
@@ -84,7 +84,7 @@ impl NotTaken {
 impl EventCollector {
     /// Checks that a request can be made. Errors: the field that is wrong, and why.
     pub fn check(&self) -> Result<(), String> {
-        read_authorities("ca", self.ca_pem.as_deref())?;
+        parse_ca_certificates("ca", self.ca_pem.as_deref())?;
         if self.secret.as_ref().is_some_and(|secret| signing_key(secret).is_none()) {
             return Err(format!("secret: it must be {SECRET_FORMAT}"));
         }
@@ -100,7 +100,7 @@ impl EventCollector {
                 signer.signed(hash_of(&body.to_string()), at, body)?
             }
             None => Post {
-                authorities: read_authorities("ca", self.ca_pem.as_deref())?,
+                authorities: parse_ca_certificates("ca", self.ca_pem.as_deref())?,
                 ..Post::json(self.url.reveal(), "", body, at)?
             },
         };
@@ -118,7 +118,7 @@ impl EventCollector {
 impl SyslogServer {
     /// Checks that a connection can be tried. Errors: the field that is wrong, and why.
     pub fn check(&self) -> Result<(), String> {
-        read_authorities("ca", self.ca_pem.as_deref()).map(drop)
+        parse_ca_certificates("ca", self.ca_pem.as_deref()).map(drop)
     }
 }
 
@@ -156,7 +156,8 @@ impl Courier {
         if !to.tls {
             return Ok(Box::new(tcp));
         }
-        let trusted = read_authorities("ca", to.ca_pem.as_deref()).map_err(Delivery::Broken)?;
+        let trusted =
+            parse_ca_certificates("ca", to.ca_pem.as_deref()).map_err(Delivery::Broken)?;
         self.http.tls.handshake(tcp, &to.host, None, &trusted, at).await
     }
 }

@@ -34,11 +34,14 @@ pub(crate) struct Tls {
 
 /// Reads declared certificate authorities. Errors: the field, and what is wrong with it.
 pub(crate) fn authorities_in(ca_pem: Option<&str>) -> Result<Authorities, String> {
-    read_authorities("ca_pem", ca_pem)
+    parse_ca_certificates("ca_pem", ca_pem)
 }
 
 /// As [`authorities_in`], for certificates that are configured under another key.
-pub(crate) fn read_authorities(key: &str, ca_pem: Option<&str>) -> Result<Authorities, String> {
+pub(crate) fn parse_ca_certificates(
+    key: &str,
+    ca_pem: Option<&str>,
+) -> Result<Authorities, String> {
     let Some(text) = ca_pem else { return Ok(None) };
     let mut roots = RootCertStore::empty();
     let unread = || format!("{key}: {}", pem::why_no_certificate(text.as_bytes()));

@@ -142,7 +142,7 @@ impl Issuers {
     }
 
     /// Returns the `www-authenticate` value that names the issuers for people.
-    pub fn challenge(&self) -> String {
+    pub fn www_authenticate_header(&self) -> String {
         let all: Vec<String> =
             self.user_issuers().map(|it| it.config.provider.to_string()).collect();
         if all.is_empty() { "Bearer".to_owned() } else { all.join(", ") }

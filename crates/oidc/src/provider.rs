@@ -92,7 +92,7 @@ impl Provider {
 
     /// Sets the next step for an untrusted CA. The default applies only to agents.
     #[must_use]
-    pub fn with_ca_advice(mut self, advice: &'static str) -> Self {
+    pub fn with_untrusted_ca_advice(mut self, advice: &'static str) -> Self {
         self.ca_advice = advice;
         self
     }

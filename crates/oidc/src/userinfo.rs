@@ -135,7 +135,7 @@ impl UserinfoCache {
             return entry.result.clone().unwrap_or_else(|| Err(pending()));
         }
         let subject = claims["sub"].clone();
-        if !evict_for_new_query(&mut entries, &subject, now) {
+        if !try_make_room_for_query(&mut entries, &subject, now) {
             return Err(pending());
         }
         entries.insert(key, Entry { subject, expires_at: now + QUERY_LIFETIME, result: None });
@@ -158,7 +158,7 @@ impl UserinfoCache {
 }
 
 /// Removes old entries, and returns `true` if a query for this subject may start.
-fn evict_for_new_query(
+fn try_make_room_for_query(
     entries: &mut BTreeMap<Hash, Entry>,
     subject: &Value,
     now: Timestamp,

@@ -60,7 +60,7 @@ struct Flags {
 enum Token<'a> {
     Literal(char),
     Dot,
-    Class(Class<'a>),
+    Class(CharClass<'a>),
     /// `^` or `$`.
     Anchor(char),
     /// The letter of `\A`, `\z`, `\b` or `\B`.
@@ -78,20 +78,20 @@ enum Token<'a> {
 }
 
 #[derive(Debug, Clone)]
-struct Class<'a> {
+struct CharClass<'a> {
     is_negated: bool,
     items: Vec<Item<'a>>,
 }
 
 /// The first and the last character of a range.
-type Range = (char, char);
+type CharRange = (char, char);
 
 #[derive(Debug, Clone, Copy)]
 enum Item<'a> {
-    Range(Range),
+    Range(CharRange),
     /// A POSIX class, or one such as `\d`, which has a letter.
     Ascii {
-        ranges: &'static [Range],
+        ranges: &'static [CharRange],
         is_negated: bool,
         letter: Option<char>,
     },

@@ -275,7 +275,7 @@ impl Slot {
     /// Begins a burst of probes, unless one is under way.
     pub(crate) fn confirm(&mut self) {
         if !self.running {
-            self.sampler.mark_next_probe_as_hinted();
+            self.sampler.omit_next_probe_from_failure_ratio();
         }
         match self.fault.as_mut().filter(|fault| !fault.is_detected()) {
             Some(fault) => fault.sampler.confirm(),
@@ -289,7 +289,7 @@ impl Slot {
         if !is_recent && !self.running && self.pacer().hurry().is_none() {
             (self.due, self.is_hinted) = (self.due.min(now), true);
             self.hinted_at = Some(Box::new(now));
-            self.sampler.mark_next_probe_as_hinted();
+            self.sampler.omit_next_probe_from_failure_ratio();
         }
     }
 
@@ -301,7 +301,7 @@ impl Slot {
     pub(crate) fn record(&mut self, done: &Done, now: Instant, base: GridBase) -> Recorded {
         let mut all = Recorded { changed: None, suspect: false };
         if done.was_overtaken {
-            self.sampler.record_overtaken_probe();
+            self.sampler.record_unanswered_probe();
         }
         for (sample, start) in done.real_samples() {
             let Recorded { changed, suspect } = self.count(sample, start);

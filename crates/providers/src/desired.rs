@@ -163,7 +163,7 @@ impl Target {
             else {
                 continue;
             };
-            let shares = answers.record_shares(set).into_iter();
+            let shares = answers.traffic_shares_by_record(set).into_iter();
             let shares =
                 shares.filter_map(|(data, share)| Some((record_kind_and_value(&data)?.1, share)));
             forms.shares.insert(kind, shares.collect());

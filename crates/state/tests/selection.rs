@@ -13,7 +13,7 @@ use std::time::Duration;
 use holdfast_failover::decision::{Basis, EndpointHealth, Selection};
 use holdfast_failover::host_names::Hosts;
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelector};
-use holdfast_failover::pipeline::{Inputs, Limits, Previous, decide};
+use holdfast_failover::pipeline::{AutomationLimits, Inputs, PreviousDecision, decide};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Admission, Automatic, Decision, Families};
 use holdfast_types::spec::{
@@ -294,17 +294,17 @@ impl<'a, const N: usize> Case<'a, N> {
             health: &self.footings,
             capacities: &Default::default(),
             overrides: &self.overrides(),
-            previous: Previous {
+            previous: PreviousDecision {
                 memory: automatic,
                 answer: current,
                 overrides: &[],
                 last_good: None,
                 moves: if brake(Brake::Cooldown) { &moves } else { &[] },
             },
-            limits: Limits {
+            limits: AutomationLimits {
                 warm_up_until: if brake(Brake::WarmUp) { NOW + HOUR } else { Timestamp(0) },
                 budget_full_until: brake(Brake::GroupFull).then_some(NOW + HOUR),
-                ..Limits::default()
+                ..AutomationLimits::default()
             },
             now: NOW,
         })

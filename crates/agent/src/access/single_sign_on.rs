@@ -53,7 +53,7 @@ impl SingleSignOn {
             let tasks: Vec<_> = issuers.0.iter().map(|it| it.provider.maintain_keys()).collect();
             join_all(tasks).await;
         });
-        let challenge = issuers.challenge();
+        let challenge = issuers.www_authenticate_header();
         Some(Arc::new(Self { issuers, challenge, group: context.group.clone() }))
     }
 

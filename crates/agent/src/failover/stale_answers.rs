@@ -23,7 +23,7 @@ const PAUSE: Duration = Duration::from_secs(1);
 pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig, publisher: &Publisher) {
     tasks.run("contact", (group.clone(), publisher.clone()), |(group, publisher)| async move {
         loop {
-            publisher.confirm_decisions(group.time_until_stale());
+            publisher.mark_decisions_fresh(group.time_until_stale());
             tokio::time::sleep(PAUSE / 2).await;
         }
     });

@@ -31,7 +31,7 @@ fn rto_shortfall_from_probe_limits(
     service.context.objectives.rto?;
     let outage = site_outage_delays(context, view, service);
     outage.probes.limit?;
-    outage.shortfall(service, view.settings.ttl_floor, context.deps.facts.group_times())
+    outage.rto_shortfall(service, view.settings.ttl_floor, context.deps.facts.group_times())
 }
 
 /// The arithmetic by which a service misses its objective; empty if it does not.

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::str::FromStr;
 
-use holdfast_manifest::new_service::{Defaults, NewService};
+use holdfast_manifest::new_service::{DefaultsVersion, NewService};
 use holdfast_manifest::{Format, ManifestError, NoFiles};
 use holdfast_types::logic_version::FAILURE_RATIO;
 use holdfast_wire::wording::reworded;
@@ -95,7 +95,8 @@ fn parse_form(form: &Query) -> Result<NewService, Problem> {
 async fn plan(visit: &Visit<'_>) -> Result<Plan, Problem> {
     let service = parse_form(&visit.query)?;
     let is_upgraded = visit.pulse.groups().all(|group| group.logic_version >= FAILURE_RATIO);
-    let defaults = if is_upgraded { Defaults::Current } else { Defaults::WithoutFailureRatio };
+    let defaults =
+        if is_upgraded { DefaultsVersion::Current } else { DefaultsVersion::WithoutFailureRatio };
     let regions: Vec<String> =
         visit.pulse.cluster.members.iter().map(|member| member.region.clone()).collect();
     let manifest = service.to_manifest(defaults, &regions);

@@ -25,7 +25,7 @@ pub(super) fn referral_for_resolver(
     if !published.is_joined() || kind == Kind::SOA && published.answers().zones.contains_key(name) {
         return None;
     }
-    if published.delegates(&name.to_wire()) {
+    if published.is_name_delegated(&name.to_wire()) {
         return referral_from_parent(published, name, kind, client);
     }
     if copy.code == Code::ServerFailure {
@@ -37,7 +37,7 @@ pub(super) fn referral_for_resolver(
     }
     let (last, target) = copy.answers.iter().enumerate().find_map(|(place, record)| {
         let AnswerData::Record(RecordData::Cname(target)) = &record.data else { return None };
-        published.delegates(&target.to_wire()).then_some((place, target))
+        published.is_name_delegated(&target.to_wire()).then_some((place, target))
     })?;
     let answers = copy.answers[..=last].to_vec();
     let mut leased = copy.leased.clone();

@@ -387,7 +387,7 @@ impl Responder {
         if sign::is_of_signing(published.signers(), asked) || published.lacks(asked.name()) {
             return None;
         }
-        if asked.wire[2] & RD == 0 && published.delegates(asked.name()) {
+        if asked.wire[2] & RD == 0 && published.is_name_delegated(asked.name()) {
             return None;
         }
         let table = published.table()?;

@@ -324,7 +324,7 @@ impl LkgWriter {
 
     /// Appends a view to the journal. Returns `false` if the file must be rewritten instead.
     async fn append(&mut self, answers: Arc<Answers>) -> Result<bool, LkgError> {
-        let journal = self.journal.take().filter(|_| self.may_append(&answers));
+        let journal = self.journal.take().filter(|_| self.may_append_to_journal(&answers));
         let Some(journal) = journal else { return Ok(false) };
         let Some(saved) = self.saved.take() else { return Ok(false) };
         let source = self.source.clone();
@@ -339,7 +339,7 @@ impl LkgWriter {
     /// Returns `true` if the agent can no longer be rolled back to a release without journals.
     ///
     /// The global lane is consulted because a lane copied from peers lacks its group's version.
-    fn may_append(&self, answers: &Answers) -> bool {
+    fn may_append_to_journal(&self, answers: &Answers) -> bool {
         let global = self.source.of_group(GroupId::GLOBAL).and_then(|lane| lane.current());
         answers.logic_version >= ANSWER_JOURNAL
             && global.is_some_and(|view| view.agreed().logic_version >= ANSWER_JOURNAL)

@@ -117,7 +117,7 @@ impl Published {
     }
 
     /// Returns `true` if a zone has a serial of this agent instead of the group's.
-    pub(crate) fn has_offline_serial(&self, apex: &DnsName) -> bool {
+    pub(crate) fn has_agent_local_serial(&self, apex: &DnsName) -> bool {
         let serial = |answers: &Answers| answers.zones.get(apex).map(|zone| zone.serial);
         serial(&self.answers) != serial(&self.agreed)
     }
@@ -185,8 +185,8 @@ impl Published {
     }
 
     /// Tells whether resolvers are referred to another region for a name in wire form.
-    pub(crate) fn delegates(&self, name: &[u8]) -> bool {
-        self.joined.as_ref().is_some_and(|joined| joined.delegates(name))
+    pub(crate) fn is_name_delegated(&self, name: &[u8]) -> bool {
+        self.joined.as_ref().is_some_and(|joined| joined.is_name_delegated(name))
     }
 
     /// The time since which this process has served the view.

@@ -9,17 +9,17 @@ use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::gates::ChangeMotive;
-use super::{Draft, Memory, Pipeline};
+use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, Selection};
 use crate::quorum::Verdict;
 use crate::selection::Admission;
 
 impl<'a> Pipeline<'a> {
     /// Proposes each change in turn, the most urgent first.
-    pub(super) fn propose_health_changes(&self, draft: &mut Draft<'a>) {
+    pub(super) fn propose_health_changes(&self, draft: &mut DraftDecision<'a>) {
         draft.blocked = None;
         draft.recheck = None;
-        self.update_unserved_endpoints(draft);
+        self.update_endpoints_outside_answer(draft);
         self.fail_over(draft);
         let is_outage = draft.answer.basis == Basis::AllDown;
         if self.any_endpoint_awaits_admission(&draft.memory) {
@@ -36,7 +36,7 @@ impl<'a> Pipeline<'a> {
     ///
     /// So a home pool that fails while it is drained stops being home, and the return to it is an
     /// ordinary failback.
-    fn update_unserved_endpoints(&self, draft: &mut Draft<'a>) {
+    fn update_endpoints_outside_answer(&self, draft: &mut DraftDecision<'a>) {
         let next = self.without_down_endpoints_outside_answer(&draft.memory, &draft.answer);
         self.adopt_if_clients_unaffected(draft, next);
         if draft.answer.basis != Basis::AllDown && self.any_endpoint_awaits_admission(&draft.memory)
@@ -55,16 +55,16 @@ impl<'a> Pipeline<'a> {
 
     pub(super) fn without_down_endpoints_outside_answer(
         &self,
-        memory: &Memory<'a>,
+        memory: &RoutingMemory<'a>,
         answer: &Selection,
-    ) -> Memory<'a> {
+    ) -> RoutingMemory<'a> {
         let awaits_removal = |(name, admission): (&EndpointName, &Admission)| {
             *admission != Admission::Out && self.health(name).judged == Verdict::Down
         };
         if !self.has_failures || !memory.admission.iter().any(awaits_removal) {
             return memory.clone();
         }
-        let served = answer.served_names();
+        let served = answer.served_endpoint_names();
         memory.with(Admission::Out, |name| {
             self.health(name).judged == Verdict::Down && !served.contains(name)
         })
@@ -73,21 +73,22 @@ impl<'a> Pipeline<'a> {
     /// Removes failed endpoints and leaves a failed pool, in one step.
     ///
     /// If that is held, the failed endpoints still leave as far as the pool and the limits allow.
-    fn fail_over(&self, draft: &mut Draft<'a>) {
-        let next =
-            self.without_failed_endpoints(&draft.memory, |next| self.with_down_pool_replaced(next));
+    fn fail_over(&self, draft: &mut DraftDecision<'a>) {
+        let next = self.without_failed_endpoints(&draft.memory, |next| {
+            self.recover_or_replace_down_pool(next)
+        });
         self.propose(draft, next, ChangeMotive::Failure);
         if draft.blocked.is_none() {
             return;
         }
-        let staying = |next| Memory { stays_below_min_up: true, ..next };
+        let staying = |next| RoutingMemory { stays_below_min_up: true, ..next };
         let mut next = self.without_failed_endpoints(&draft.memory, staying);
         let answer = self.answer(&mut next);
         if answer.basis == Basis::AllDown || draft.answer.changes_pool(&answer) {
             return;
         }
         self.propose(draft, next, ChangeMotive::Failure);
-        let affordable = self.removals_within_budget(&draft.answer);
+        let affordable = self.endpoints_within_removal_limit(&draft.answer);
         let next = draft.memory.with(Admission::Out, |name| affordable.contains(name));
         self.propose(draft, staying(next), ChangeMotive::Failure);
     }
@@ -95,9 +96,9 @@ impl<'a> Pipeline<'a> {
     /// Removes fresh failures. Stale ones leave with them, if something better remains.
     fn without_failed_endpoints(
         &self,
-        memory: &Memory<'a>,
-        replace: impl Fn(Memory<'a>) -> Memory<'a>,
-    ) -> Memory<'a> {
+        memory: &RoutingMemory<'a>,
+        replace: impl Fn(RoutingMemory<'a>) -> RoutingMemory<'a>,
+    ) -> RoutingMemory<'a> {
         let fresh = memory.with(Admission::Out, |it| self.has_failed(it) && !self.health(it).stale);
         if fresh == *memory {
             return replace(fresh);
@@ -115,7 +116,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Replaces a pool that is down: by endpoints that have recovered, or else by a standby.
-    fn with_down_pool_replaced(&self, mut memory: Memory<'a>) -> Memory<'a> {
+    fn recover_or_replace_down_pool(&self, mut memory: RoutingMemory<'a>) -> RoutingMemory<'a> {
         memory.stays_below_min_up = false;
         let is_down = match memory.serving {
             Some(serving) => self.is_down(serving, &memory),
@@ -132,7 +133,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Replaces a home pool that is down: by the serving pool, or else by the first standby.
-    fn replace_down_home_pool(&self, mut memory: Memory<'a>) -> Memory<'a> {
+    fn replace_down_home_pool(&self, mut memory: RoutingMemory<'a>) -> RoutingMemory<'a> {
         if memory.home.is_some_and(|home| self.is_down(home, &memory)) {
             let was_up = |pool: &&Pool| self.was_pool_up(pool, &memory);
             let serving = memory.serving.filter(|_| self.pin.is_none()).filter(was_up);
@@ -145,20 +146,20 @@ impl<'a> Pipeline<'a> {
         memory
     }
 
-    fn any_endpoint_awaits_admission(&self, memory: &Memory<'a>) -> bool {
+    fn any_endpoint_awaits_admission(&self, memory: &RoutingMemory<'a>) -> bool {
         memory.admission.iter().any(|(name, admission)| {
             *admission != Admission::In && self.health(name).known() == Verdict::Up
         })
     }
 
-    fn awaits_admission(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
+    fn awaits_admission(&self, endpoint: &Endpoint, memory: &RoutingMemory<'a>) -> bool {
         !memory.is_admitted(endpoint) && self.health(&endpoint.name).known() == Verdict::Up
     }
 
     /// Admits an endpoint that is new or has recovered.
     fn admit_endpoint(
         &self,
-        draft: &mut Draft<'a>,
+        draft: &mut DraftDecision<'a>,
         pool: &'a Pool,
         endpoint: &'a Endpoint,
         is_outage: bool,
@@ -184,7 +185,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Moves to a better pool that is up.
-    fn fail_back(&self, draft: &mut Draft<'a>, is_outage: bool) {
+    fn fail_back(&self, draft: &mut DraftDecision<'a>, is_outage: bool) {
         let Some((home, serving)) = draft.memory.home.zip(draft.memory.serving) else { return };
         // A second primary is no reason to leave the one that has the latest writes.
         if self.pin.is_some() || self.inputs.spec.follows_primary() && !is_outage {
@@ -196,7 +197,7 @@ impl<'a> Pipeline<'a> {
         let Some(pool) = self.standbys().find(is_better) else { return };
         let mut next = draft.memory.clone();
         next.serving = Some(pool);
-        if self.usual_rank(pool) < self.usual_rank(home) {
+        if self.failback_rank(pool) < self.failback_rank(home) {
             next.home = Some(pool);
         }
         let motive = match is_outage {
@@ -207,7 +208,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the time since which a pool has had `min_up` usable endpoints up.
-    fn pool_up_since(&self, pool: &Pool, memory: &Memory<'a>) -> Option<Timestamp> {
+    fn pool_up_since(&self, pool: &Pool, memory: &RoutingMemory<'a>) -> Option<Timestamp> {
         let usable = pool.endpoints.iter().filter(|endpoint| self.is_usable(endpoint, memory));
         let mut times: Vec<_> = usable.filter_map(|it| self.health(&it.name).up_since).collect();
         times.sort_unstable();

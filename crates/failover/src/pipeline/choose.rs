@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use holdfast_types::spec::{Endpoint, Pool, Service};
 
-use super::health::{has_min_up, strongest_avoiding_intent};
-use super::{Memory, Pipeline};
+use super::health::{has_min_up_endpoints, strongest_avoiding_intent};
+use super::{Pipeline, RoutingMemory};
 use crate::intent::{Intent, IntentEffect, Precedence};
 use crate::quorum::Verdict;
 
@@ -47,12 +47,12 @@ struct OverrideRank {
 struct StandbyRank {
     crosses_region: bool,
     lacks_headroom: bool,
-    usual_rank: UsualRank,
+    failback_rank: FailbackRank,
 }
 
 /// The order that a failback restores.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct UsualRank {
+pub(super) struct FailbackRank {
     is_not_preferred_by_plan: bool,
     priority: u16,
 }
@@ -72,7 +72,7 @@ pub fn pin_in_force<'a, 'b>(
 
 impl<'a> Pipeline<'a> {
     /// Returns the pinned pool, or else the first of the best class, or else the home pool.
-    pub(super) fn choose_pool(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
+    pub(super) fn choose_pool(&self, memory: &RoutingMemory<'a>) -> Option<&'a Pool> {
         let home = memory.home?;
         if self.pin.is_some() {
             return self.pin;
@@ -96,7 +96,12 @@ impl<'a> Pipeline<'a> {
 
     /// Stage 2. An ordinary standby is a candidate only while traffic is diverted. After a
     /// failure it first has to become the home pool, which is a change that the gates can hold.
-    fn is_candidate(&self, pool: &Pool, class: PoolHealthClass, memory: &Memory<'a>) -> bool {
+    fn is_candidate(
+        &self,
+        pool: &Pool,
+        class: PoolHealthClass,
+        memory: &RoutingMemory<'a>,
+    ) -> bool {
         let mut in_use = memory.home.into_iter().chain(memory.serving);
         memory.is_home_pool(pool)
             || memory.is_serving(pool)
@@ -107,17 +112,17 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns `true` if overrides or new addresses leave a pool too few usable endpoints.
-    fn is_traffic_diverted(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+    fn is_traffic_diverted(&self, pool: &Pool, memory: &RoutingMemory<'a>) -> bool {
         let has_excluded = pool.endpoints.iter().any(|endpoint| self.is_excluded(&endpoint.name));
         (has_excluded || Self::awaits_verdicts(pool, memory))
-            && !has_min_up(pool, |endpoint| self.is_usable(endpoint, memory))
+            && !has_min_up_endpoints(pool, |endpoint| self.is_usable(endpoint, memory))
     }
 
     /// Stage 3.
-    fn classify_pool(&self, pool: &Pool, memory: &Memory<'a>) -> Option<PoolHealthClass> {
+    fn classify_pool(&self, pool: &Pool, memory: &RoutingMemory<'a>) -> Option<PoolHealthClass> {
         let is_usable = |endpoint: &Endpoint| self.is_usable(endpoint, memory);
         let is_in_use = memory.is_home_pool(pool) || memory.is_serving(pool);
-        if is_in_use && has_min_up(pool, is_usable) || self.is_pool_up(pool, memory) {
+        if is_in_use && has_min_up_endpoints(pool, is_usable) || self.is_pool_up(pool, memory) {
             return Some(PoolHealthClass::Up);
         }
         if self.was_pool_up(pool, memory) {
@@ -126,7 +131,7 @@ impl<'a> Pipeline<'a> {
         if is_in_use && pool.endpoints.iter().any(is_usable) {
             return Some(PoolHealthClass::BelowMinUp);
         }
-        if self.has_no_verdicts() && has_min_up(pool, is_usable) {
+        if self.has_no_verdicts() && has_min_up_endpoints(pool, is_usable) {
             return Some(PoolHealthClass::Unchecked);
         }
         pool.endpoints
@@ -139,7 +144,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Stage 4.
-    fn rank(&self, pool: &Pool, class: PoolHealthClass, memory: &Memory<'a>) -> Rank {
+    fn rank(&self, pool: &Pool, class: PoolHealthClass, memory: &RoutingMemory<'a>) -> Rank {
         Rank {
             moves_to_avoided: matches!(class, PoolHealthClass::Avoided(_))
                 && !memory.is_serving(pool),
@@ -153,13 +158,13 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` for the serving pool, and for one whose drain has just ended.
     ///
     /// When the pin or preference that chose the serving pool ends, no pool has that claim.
-    fn is_incumbent_pool(&self, pool: &Pool, memory: &Memory<'a>) -> bool {
+    fn is_incumbent_pool(&self, pool: &Pool, memory: &RoutingMemory<'a>) -> bool {
         !self.has_pool_override_ended(memory)
             && (memory.is_serving(pool) || self.has_drain_ended(pool))
     }
 
     /// Returns `true` if the pin or preference that chose the serving pool has just ended.
-    pub(super) fn has_pool_override_ended(&self, memory: &Memory<'a>) -> bool {
+    pub(super) fn has_pool_override_ended(&self, memory: &RoutingMemory<'a>) -> bool {
         let chooses_serving = |record: &Intent| {
             matches!(record.effect, IntentEffect::Pin | IntentEffect::Prefer)
                 && memory.serving.is_some_and(|it| record.selector.covers_pool(&it.name))
@@ -171,7 +176,7 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if drains kept a pool below `min_up` until this decision.
     pub(super) fn has_drain_ended(&self, pool: &Pool) -> bool {
         let is_drained = |records: &[Intent]| {
-            !has_min_up(pool, |it| {
+            !has_min_up_endpoints(pool, |it| {
                 strongest_avoiding_intent(records, &pool.name, &it.name).is_none()
             })
         };
@@ -189,13 +194,13 @@ impl<'a> Pipeline<'a> {
         StandbyRank {
             crosses_region: self.crosses_region(pool),
             lacks_headroom: self.lacks_headroom(pool),
-            usual_rank: self.usual_rank(pool),
+            failback_rank: self.failback_rank(pool),
         }
     }
 
-    pub(super) fn usual_rank(&self, pool: &Pool) -> UsualRank {
+    pub(super) fn failback_rank(&self, pool: &Pool) -> FailbackRank {
         let is_not_preferred_by_plan = !self.is_preferred(pool, Precedence::Plan);
-        UsualRank { is_not_preferred_by_plan, priority: pool.priority }
+        FailbackRank { is_not_preferred_by_plan, priority: pool.priority }
     }
 
     pub(super) fn is_preferred(&self, pool: &Pool, by: Precedence) -> bool {
@@ -216,7 +221,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the first standby that is up.
-    pub(super) fn first_up(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
+    pub(super) fn first_up(&self, memory: &RoutingMemory<'a>) -> Option<&'a Pool> {
         self.standbys().find(|pool| self.is_pool_up(pool, memory))
     }
 
@@ -224,8 +229,9 @@ impl<'a> Pipeline<'a> {
     ///
     /// A standby without headroom is none, if the serving pool has it.
     pub(super) fn is_better_failback_target(&self, pool: &Pool, serving: &Pool) -> bool {
-        let rank = |pool| (self.override_rank(pool), self.usual_rank(pool));
-        let is_standby = || self.pools.iter().any(|it| self.usual_rank(it) < self.usual_rank(pool));
+        let rank = |pool| (self.override_rank(pool), self.failback_rank(pool));
+        let is_standby =
+            || self.pools.iter().any(|it| self.failback_rank(it) < self.failback_rank(pool));
         let loses_headroom = || self.lacks_headroom(pool) && !self.lacks_headroom(serving);
         rank(pool) < rank(serving) && !(is_standby() && loses_headroom())
     }

@@ -14,9 +14,9 @@ use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool, Serv
 use holdfast_types::time::Timestamp;
 
 use super::gates::ChangeMotive;
-use super::health::has_min_up;
+use super::health::has_min_up_endpoints;
 use super::shape::{Member, members};
-use super::{Draft, Memory, Pipeline};
+use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, FamilyAnswer, Selection, Served};
 use crate::intent::Precedence;
 use crate::quorum::Verdict;
@@ -36,14 +36,14 @@ impl<'a> Pipeline<'a> {
     pub(super) fn add_answer_for_missing_family(
         &self,
         mut main: Selection,
-        memory: &mut Memory<'a>,
+        memory: &mut RoutingMemory<'a>,
     ) -> Selection {
-        let family = if self.keeps_only_ipv4(&main, memory) {
+        let family = if self.should_answer_only_ipv4(&main, memory) {
             main = Selection { active: main.active, basis: Basis::Healthy, ..Selection::default() };
             Ipv4
         } else if let Some(family) = self.missing_family(&main) {
             let may_move = !self.has_family_failed(family, memory);
-            memory.family_pool = self.family_pool(family, &main, memory, may_move);
+            memory.family_pool = self.choose_pool_for_family(family, &main, memory, may_move);
             family
         } else {
             memory.family_pool = None;
@@ -69,7 +69,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Gives the missing family a standby, as part of a proposed failover.
-    pub(super) fn fail_over_missing_family(&self, memory: &mut Memory<'a>) {
+    pub(super) fn fail_over_missing_family(&self, memory: &mut RoutingMemory<'a>) {
         if !self.is_dual_stack {
             return;
         }
@@ -78,20 +78,21 @@ impl<'a> Pipeline<'a> {
         memory.serving = serving;
         let main = self.main_answer(memory);
         let family = self.missing_family(&main);
-        let standby = family.and_then(|family| self.family_pool(family, &main, memory, true));
+        let standby =
+            family.and_then(|family| self.choose_pool_for_family(family, &main, memory, true));
         // The gates see one destination, so one that needs an approval follows in its own move.
         memory.family_pool = standby.filter(|pool| !(service_moves && self.lacks_headroom(pool)));
     }
 
     /// Moves a family that has failed over to a better standby.
-    pub(super) fn fail_family_back(&self, draft: &mut Draft<'a>) {
+    pub(super) fn fail_family_back(&self, draft: &mut DraftDecision<'a>) {
         if let Some(answer) = &draft.answer.family
             && let Some(present) = draft.memory.family_pool
             && let Some(pool) = self.best_for(answer.family, &draft.memory)
             && self.is_better_failback_target(pool, present)
             && let up_since @ Some(_) = self.family_up_since(pool, answer.family, &draft.memory)
         {
-            let next = Memory { family_pool: Some(pool), ..draft.memory.clone() };
+            let next = RoutingMemory { family_pool: Some(pool), ..draft.memory.clone() };
             self.propose(draft, next, ChangeMotive::Failback { pool, up_since });
         }
     }
@@ -122,11 +123,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the pool that has answered a family if it still can, or else the best one.
-    fn family_pool(
+    fn choose_pool_for_family(
         &self,
         family: AddressFamily,
         main: &Selection,
-        memory: &Memory<'a>,
+        memory: &RoutingMemory<'a>,
         may_move: bool,
     ) -> Option<&'a Pool> {
         memory.home?;
@@ -143,7 +144,7 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if a family lacks an answer because of failures, and not of an override or an
     /// edit. Giving it another pool is then a failover.
-    fn has_family_failed(&self, family: AddressFamily, memory: &Memory<'a>) -> bool {
+    fn has_family_failed(&self, family: AddressFamily, memory: &RoutingMemory<'a>) -> bool {
         let previous = self.inputs.previous.answer;
         let mut served = self.previously_served_endpoints(family).peekable();
         if served.peek().is_some() {
@@ -161,14 +162,17 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the best pool for a family: by its verdicts, then by `min_up`, then by rank.
-    fn best_for(&self, family: AddressFamily, memory: &Memory<'a>) -> Option<&'a Pool> {
+    fn best_for(&self, family: AddressFamily, memory: &RoutingMemory<'a>) -> Option<&'a Pool> {
         let can_serve = |it: &Endpoint| self.is_usable(it, memory) && !self.has_failed(&it.name);
         self.standbys()
             .filter(|pool| {
                 self.endpoints_in_family(pool, family).any(|(_, endpoint)| can_serve(endpoint))
             })
             .min_by_key(|pool| {
-                (self.family_up_since(pool, family, memory).is_none(), !has_min_up(pool, can_serve))
+                (
+                    self.family_up_since(pool, family, memory).is_none(),
+                    !has_min_up_endpoints(pool, can_serve),
+                )
             })
     }
 
@@ -176,7 +180,7 @@ impl<'a> Pipeline<'a> {
         &self,
         pool: &'a Pool,
         family: AddressFamily,
-        memory: &Memory<'a>,
+        memory: &RoutingMemory<'a>,
     ) -> Option<Timestamp> {
         let usable = self.usable_endpoints_in_pool(pool, family, memory);
         usable.filter_map(|(_, endpoint)| self.health(&endpoint.name).up_since).min()
@@ -184,7 +188,7 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if IPv4 has failed over, the serving pool has then lost IPv6 too, and a gate
     /// holds the rest of the failover. IPv4 is then answered alone.
-    fn keeps_only_ipv4(&self, main: &Selection, memory: &Memory<'a>) -> bool {
+    fn should_answer_only_ipv4(&self, main: &Selection, memory: &RoutingMemory<'a>) -> bool {
         let previous = self.inputs.previous.answer;
         main.basis == Basis::AllDown
             && main.active == previous.active
@@ -196,7 +200,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Forgets the standby of IPv4 once it is not needed, so that a held IPv6 does not inherit it.
-    pub(super) fn release_ipv4_standby(&self, from: &Selection, memory: &mut Memory<'a>) {
+    pub(super) fn release_ipv4_standby(&self, from: &Selection, memory: &mut RoutingMemory<'a>) {
         if from.separate(Ipv4).is_none() || !from.is_all_down_in(Ipv6) {
             return;
         }
@@ -219,7 +223,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Without a pool, IPv6 keeps only endpoints whose new address awaits its verdict.
-    fn ipv6_last_resort(&self, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
+    fn ipv6_last_resort(&self, memory: &RoutingMemory<'a>) -> (Vec<Served>, Basis) {
         let included =
             || self.all_endpoints_in_family(Ipv6).filter(|(_, it)| !self.is_excluded(&it.name));
         let unchecked: Vec<Served> = included()
@@ -231,7 +235,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Without a pool, IPv4 gets unchecked or avoided endpoints, or else the all-down policy.
-    fn ipv4_last_resort(&self, main: &Selection, memory: &Memory<'a>) -> (Vec<Served>, Basis) {
+    fn ipv4_last_resort(
+        &self,
+        main: &Selection,
+        memory: &RoutingMemory<'a>,
+    ) -> (Vec<Served>, Basis) {
         let spec = self.inputs.spec;
         let is_serving = |pool: &Pool| main.active.as_ref().is_none_or(|it| *it == pool.name);
         // An override may move clients where a failure may not.
@@ -243,7 +251,7 @@ impl<'a> Pipeline<'a> {
             .all_endpoints_in_family(Ipv4)
             .filter(|(pool, endpoint)| may_move || is_serving(pool) || self.was_served(endpoint));
         let reachable: Vec<Member<'a>> = reachable.collect();
-        if let Some(answer) = self.ipv4_reserve_endpoints(&reachable, memory) {
+        if let Some(answer) = self.ipv4_fallback_endpoints(&reachable, memory) {
             return answer;
         }
         // The all-down policy must not make a move that a gate holds.
@@ -263,14 +271,14 @@ impl<'a> Pipeline<'a> {
                 return (answer.served, Basis::AllDown);
             }
         }
-        (self.without_excluded(reachable), Basis::AllDown)
+        (self.without_excluded_endpoints(reachable), Basis::AllDown)
     }
 
     /// Returns the best IPv4 endpoints that have not failed: the least avoided, and new ones last.
-    fn ipv4_reserve_endpoints(
+    fn ipv4_fallback_endpoints(
         &self,
         reachable: &[Member<'a>],
-        memory: &Memory<'a>,
+        memory: &RoutingMemory<'a>,
     ) -> Option<(Vec<Served>, Basis)> {
         // Where no pool is chosen, only a share of 100 % leaves usable endpoints out.
         let is_spare = |it: &Endpoint| memory.home.is_none() && self.is_usable(it, memory);
@@ -294,7 +302,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns `true` if an endpoint is unusable only because it is avoided or unchecked.
-    fn is_only_avoided_or_unchecked(&self, endpoint: &Endpoint, memory: &Memory<'a>) -> bool {
+    fn is_only_avoided_or_unchecked(
+        &self,
+        endpoint: &Endpoint,
+        memory: &RoutingMemory<'a>,
+    ) -> bool {
         !memory.is_removed(endpoint)
             && !self.is_usable(endpoint, memory)
             && self.health(&endpoint.name).forced != Some(Verdict::Down)
@@ -334,13 +346,18 @@ impl<'a> Pipeline<'a> {
         &self,
         pool: &'a Pool,
         family: AddressFamily,
-        memory: &Memory<'a>,
+        memory: &RoutingMemory<'a>,
     ) -> impl Iterator<Item = Member<'a>> {
         self.endpoints_in_family(pool, family)
             .filter(|(_, endpoint)| self.is_usable(endpoint, memory))
     }
 
-    fn can_serve_family(&self, pool: &'a Pool, family: AddressFamily, memory: &Memory<'a>) -> bool {
+    fn can_serve_family(
+        &self,
+        pool: &'a Pool,
+        family: AddressFamily,
+        memory: &RoutingMemory<'a>,
+    ) -> bool {
         self.usable_endpoints_in_pool(pool, family, memory).next().is_some()
     }
 }

@@ -8,7 +8,7 @@ use holdfast_types::spec::{self, AddressFamily, Endpoint, Mode, Policy, Pool};
 use holdfast_types::time::Timestamp;
 
 use self::Kind::{BelowMinUp, Failback, Failover, NewEndpoint, WithinPool};
-use super::{Draft, Memory, Pipeline};
+use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, BlockReason, Cause, Selection, Served};
 use crate::intent::{IntentEffect, Precedence};
 use crate::selection::Blocked;
@@ -40,8 +40,8 @@ const GATES: [(Gate, &[Kind]); 12] = [
     (cooldown_gate, &[Failback]),
     (warm_up_gate, &[WithinPool, Failover, BelowMinUp, Failback]),
     (flap_damping_gate, &[WithinPool]),
-    (service_budget_gate, &[BelowMinUp, Failback]),
-    (cluster_budget_gate, &[Failover, BelowMinUp, Failback]),
+    (service_move_limit_gate, &[BelowMinUp, Failback]),
+    (cluster_move_limit_gate, &[Failover, BelowMinUp, Failback]),
     (approval_gate, EVERY_KIND),
     (removal_limit_gate, EVERY_KIND),
 ];
@@ -72,7 +72,7 @@ struct ProposedAnswerChange<'a> {
     from: &'a Selection,
     to: &'a Selection,
     /// The memory before the change.
-    memory: &'a Memory<'a>,
+    memory: &'a RoutingMemory<'a>,
     motive: ChangeMotive<'a>,
     kind: Kind,
     /// `true` if it leaves a failed pool, and the cluster's budget does not count that.
@@ -83,8 +83,8 @@ impl<'a> Pipeline<'a> {
     /// Adopts a change of the memory, or records the gate that holds it.
     pub(super) fn propose(
         &self,
-        draft: &mut Draft<'a>,
-        next: Memory<'a>,
+        draft: &mut DraftDecision<'a>,
+        next: RoutingMemory<'a>,
         motive: ChangeMotive<'a>,
     ) {
         let Some((next, to)) = self.adopt_if_clients_unaffected(draft, next) else { return };
@@ -112,9 +112,9 @@ impl<'a> Pipeline<'a> {
     /// Adopts a change that clients cannot see. Returns any other, with its answer.
     pub(super) fn adopt_if_clients_unaffected(
         &self,
-        draft: &mut Draft<'a>,
-        mut next: Memory<'a>,
-    ) -> Option<(Memory<'a>, Selection)> {
+        draft: &mut DraftDecision<'a>,
+        mut next: RoutingMemory<'a>,
+    ) -> Option<(RoutingMemory<'a>, Selection)> {
         if next == draft.memory {
             return None;
         }
@@ -172,7 +172,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the number of failed endpoints whose removal counts against the cluster's limit.
-    pub(super) fn count_budgeted_removals(&self, from: &Selection, to: &Selection) -> usize {
+    pub(super) fn count_removals_toward_limit(&self, from: &Selection, to: &Selection) -> usize {
         if !self.has_failures
             || from.pool_move(to).is_some()
             || [from.basis, to.basis].contains(&Basis::AllDown)
@@ -186,12 +186,12 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns as many failed endpoints of an answer as the cluster's limit lets leave.
-    pub(super) fn removals_within_budget<'s>(
+    pub(super) fn endpoints_within_removal_limit<'s>(
         &self,
         answer: &'s Selection,
     ) -> BTreeSet<&'s EndpointName> {
         let Some(room) = self.inputs.limits.removals else { return BTreeSet::new() };
-        let used = self.count_budgeted_removals(self.inputs.previous.answer, answer);
+        let used = self.count_removals_toward_limit(self.inputs.previous.answer, answer);
         let (exempt, counted): (Vec<_>, Vec<_>) = answer
             .served
             .iter()
@@ -295,7 +295,10 @@ fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>)
 }
 
 /// The service may move `max_moves` times per window. A failback leaves room for the next failover.
-fn service_budget_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
+fn service_move_limit_gate(
+    pipeline: &Pipeline<'_>,
+    change: &ProposedAnswerChange<'_>,
+) -> GateBlock {
     let rules = &pipeline.inputs.spec.failover;
     let reserved = usize::from(change.kind == Failback);
     let allowed = usize::from(rules.max_moves).saturating_sub(reserved).max(1);
@@ -303,7 +306,10 @@ fn service_budget_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_
     pipeline.block_until(BlockReason::ServiceBudget, oldest_counted + rules.window)
 }
 
-fn cluster_budget_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
+fn cluster_move_limit_gate(
+    pipeline: &Pipeline<'_>,
+    change: &ProposedAnswerChange<'_>,
+) -> GateBlock {
     let until = pipeline.inputs.limits.budget_full_until?;
     (!change.is_exempt).then_some((BlockReason::GroupBudget, Some(until)))
 }
@@ -334,9 +340,9 @@ fn approval_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> 
 /// The removal budget and the panic threshold keep failed endpoints beside ones that work.
 fn removal_limit_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> GateBlock {
     let room = pipeline.inputs.limits.removals?;
-    let is_held = pipeline.count_budgeted_removals(change.from, change.to) > 0
+    let is_held = pipeline.count_removals_toward_limit(change.from, change.to) > 0
         && change.from.served.iter().any(|served| !pipeline.has_failed(&served.endpoint))
-        && pipeline.count_budgeted_removals(pipeline.inputs.previous.answer, change.to)
+        && pipeline.count_removals_toward_limit(pipeline.inputs.previous.answer, change.to)
             > room.endpoints;
     is_held.then_some((room.brake, room.until))
 }

@@ -16,7 +16,7 @@ use alloc::collections::BTreeMap;
 use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::spec::{Endpoint, Pool, Service};
 
-use super::{Inputs, Memory, Pipeline};
+use super::{Inputs, Pipeline, RoutingMemory};
 use crate::decision::EndpointHealth;
 use crate::intent::{Intent, IntentEffect, Precedence};
 use crate::quorum::Verdict;
@@ -87,7 +87,7 @@ pub(super) fn forced_endpoints<'a>(inputs: &Inputs<'a>) -> BTreeMap<&'a Endpoint
 }
 
 /// Returns `true` if at least `min_up` endpoints of a pool pass a test.
-pub(super) fn has_min_up(pool: &Pool, test: impl Fn(&Endpoint) -> bool) -> bool {
+pub(super) fn has_min_up_endpoints(pool: &Pool, test: impl Fn(&Endpoint) -> bool) -> bool {
     let needed = usize::from(pool.min_up);
     pool.endpoints.iter().filter(|endpoint| test(endpoint)).take(needed).count() == needed
 }
@@ -116,7 +116,7 @@ impl Pipeline<'_> {
     }
 
     /// Returns `true` if an endpoint is forced up, or is admitted and not forced down.
-    pub(super) fn is_alive(&self, endpoint: &Endpoint, memory: &Memory<'_>) -> bool {
+    pub(super) fn is_alive(&self, endpoint: &Endpoint, memory: &RoutingMemory<'_>) -> bool {
         match self.forced.get(&endpoint.name).copied() {
             Some(forced) => forced == Verdict::Up,
             None => memory.is_admitted(endpoint),
@@ -124,32 +124,32 @@ impl Pipeline<'_> {
     }
 
     /// Returns `true` if an endpoint is alive and not avoided.
-    pub(super) fn is_usable(&self, endpoint: &Endpoint, memory: &Memory<'_>) -> bool {
+    pub(super) fn is_usable(&self, endpoint: &Endpoint, memory: &RoutingMemory<'_>) -> bool {
         self.is_alive(endpoint, memory) && !self.avoided.contains_key(&endpoint.name)
     }
 
     /// Returns `true` if a pool has enough usable endpoints that are up by fresh verdicts.
-    pub(super) fn is_pool_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
-        has_min_up(pool, |it| {
+    pub(super) fn is_pool_up(&self, pool: &Pool, memory: &RoutingMemory<'_>) -> bool {
+        has_min_up_endpoints(pool, |it| {
             self.is_usable(it, memory) && self.health(&it.name).verdict() == Verdict::Up
         })
     }
 
     /// Like [`Self::is_pool_up`], but stale verdicts count too.
-    pub(super) fn was_pool_up(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
-        has_min_up(pool, |it| {
+    pub(super) fn was_pool_up(&self, pool: &Pool, memory: &RoutingMemory<'_>) -> bool {
+        has_min_up_endpoints(pool, |it| {
             self.is_usable(it, memory) && self.last_verdict(&it.name) == Verdict::Up
         })
     }
 
     /// Returns `true` if a pool is below `min_up` only because new endpoints have no verdict yet.
-    pub(super) fn awaits_verdicts(pool: &Pool, memory: &Memory<'_>) -> bool {
-        !has_min_up(pool, |it| memory.is_admitted(it))
-            && has_min_up(pool, |it| !memory.is_removed(it))
+    pub(super) fn awaits_verdicts(pool: &Pool, memory: &RoutingMemory<'_>) -> bool {
+        !has_min_up_endpoints(pool, |it| memory.is_admitted(it))
+            && has_min_up_endpoints(pool, |it| !memory.is_removed(it))
     }
 
     /// Returns `true` if failures, and not overrides, have brought a pool below `min_up`.
-    pub(super) fn is_down(&self, pool: &Pool, memory: &Memory<'_>) -> bool {
+    pub(super) fn is_down(&self, pool: &Pool, memory: &RoutingMemory<'_>) -> bool {
         let passes_checks = |it: &Endpoint| {
             memory.is_admitted(it) && self.health(&it.name).known() != Verdict::Down
         };
@@ -157,8 +157,8 @@ impl Pipeline<'_> {
             self.is_usable(it, memory) && self.health(&it.name).verdict() != Verdict::Down
         };
         !Self::awaits_verdicts(pool, memory)
-            && !has_min_up(pool, passes_checks)
-            && !has_min_up(pool, can_serve)
+            && !has_min_up_endpoints(pool, passes_checks)
+            && !has_min_up_endpoints(pool, can_serve)
     }
 }
 
@@ -178,7 +178,7 @@ mod tests {
             pool.min_up = min_up;
             let calls = Cell::new(0);
             let every_second = |_: &Endpoint| calls.replace(calls.get() + 1) % 2 == 1;
-            assert_eq!(has_min_up(&pool, every_second), expected);
+            assert_eq!(has_min_up_endpoints(&pool, every_second), expected);
             assert_eq!(calls.get(), lookups);
         }
     }

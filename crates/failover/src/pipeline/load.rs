@@ -10,19 +10,19 @@ use holdfast_types::spec::{AddressFamily, Endpoint, Pool, WithoutHeadroom};
 
 use super::gates::ChangeMotive;
 use super::shape::members;
-use super::{Draft, Memory, Pipeline};
+use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::capacity::{self, FULL};
 use crate::decision::{Basis, Selection, Served};
 use crate::intent::Precedence;
 use crate::selection::{distribute_traffic_share, serve};
 
-impl Memory<'_> {
+impl RoutingMemory<'_> {
     fn weight_percent(&self, endpoint: &EndpointName) -> u8 {
         self.lowered.get(endpoint).copied().unwrap_or(FULL)
     }
 
     /// Returns what these endpoints of a pool can carry; `None` if that is far more than needed.
-    fn spill_capacity(&self, pool: &Pool, endpoints: &[Served]) -> Option<u8> {
+    fn spillover_capacity(&self, pool: &Pool, endpoints: &[Served]) -> Option<u8> {
         let whole = self.spill_capacities.get(&pool.name).copied().or(pool.capacity)?;
         let used: BTreeSet<&EndpointName> = endpoints.iter().map(|it| &it.endpoint).collect();
         let available = capacity::scale_capacity(pool, whole, |endpoint| {
@@ -57,7 +57,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Drops the lowered weights and spills that an edit has ended.
-    pub(super) fn drop_obsolete_load_limits(&self, memory: &mut Memory<'a>) {
+    pub(super) fn drop_obsolete_load_limits(&self, memory: &mut RoutingMemory<'a>) {
         memory.lowered.retain(|name, _| self.weight_limit(name).is_some());
         memory.spill_pools.retain(|_| self.is_spillover_enabled());
         if self.inputs.spec.failover.without_headroom != WithoutHeadroom::SpillReported {
@@ -66,7 +66,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Proposes the present weights and capacities, and the pools that are fit to take a spill.
-    pub(super) fn rebalance(&self, draft: &mut Draft<'a>) {
+    pub(super) fn rebalance(&self, draft: &mut DraftDecision<'a>) {
         let memory = &draft.memory;
         let is_fit = |pool: &Pool| match memory.spill_pools.contains(&pool.name) {
             true => self.was_pool_up(pool, memory),
@@ -93,11 +93,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Applies the spill, or else the lowered weights.
-    pub(super) fn with_load(&self, mut answer: Selection, memory: &Memory<'a>) -> Selection {
+    pub(super) fn with_load(&self, mut answer: Selection, memory: &RoutingMemory<'a>) -> Selection {
         if answer.basis == Basis::AllDown {
             return answer;
         }
-        if let Some(served) = self.endpoints_with_spill(&answer, memory) {
+        if let Some(served) = self.endpoints_with_spillover(&answer, memory) {
             return Selection { served, basis: Basis::Spill, ..answer };
         }
         memory.lower_weights(&mut answer.served);
@@ -105,7 +105,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Fills the serving pool and then later ones, so that a spill never anticipates a failback.
-    fn endpoints_with_spill(&self, answer: &Selection, memory: &Memory<'a>) -> Option<Vec<Served>> {
+    fn endpoints_with_spillover(
+        &self,
+        answer: &Selection,
+        memory: &RoutingMemory<'a>,
+    ) -> Option<Vec<Served>> {
         let serving = memory.serving.filter(|_| !memory.spill_pools.is_empty())?;
         let is_planned = self.pools.iter().any(|pool| self.is_preferred(pool, Precedence::Plan));
         if is_planned || self.pin.is_some() || self.share.is_some() || answer.family.is_some() {
@@ -118,7 +122,7 @@ impl<'a> Pipeline<'a> {
             .skip(1)
             .filter(|pool| memory.spill_pools.contains(&pool.name))
             .filter(|pool| !self.inputs.spec.forbids_move(Some(&serving.name), Some(&pool.name)))
-            .map(|pool| (*pool, self.spill_endpoints(pool, answer, memory)))
+            .map(|pool| (*pool, self.spillover_endpoints(pool, answer, memory)))
             .filter(|(pool, endpoints)| endpoints.len() >= usize::from(pool.min_up));
         let mut unassigned = FULL;
         let mut served = Vec::new();
@@ -126,7 +130,7 @@ impl<'a> Pipeline<'a> {
             [(serving, answer.served.clone())].into_iter().chain(later_pools)
         {
             let share =
-                memory.spill_capacity(pool, &endpoints).unwrap_or(FULL).clamp(1, unassigned);
+                memory.spillover_capacity(pool, &endpoints).unwrap_or(FULL).clamp(1, unassigned);
             for served in &mut endpoints {
                 served.weight = memory.weight_percent(&served.endpoint).into();
             }
@@ -142,7 +146,12 @@ impl<'a> Pipeline<'a> {
     /// Returns the endpoints of a pool that may take a spill.
     ///
     /// One with an address family that the answer lacks would get all clients of that family.
-    fn spill_endpoints(&self, pool: &Pool, answer: &Selection, memory: &Memory<'a>) -> Vec<Served> {
+    fn spillover_endpoints(
+        &self,
+        pool: &Pool,
+        answer: &Selection,
+        memory: &RoutingMemory<'a>,
+    ) -> Vec<Served> {
         let adds_family = |endpoint: &Endpoint| {
             let mut families = AddressFamily::ALL.into_iter();
             families.any(|it| self.has_family(&endpoint.address, it) && !self.answers(answer, it))

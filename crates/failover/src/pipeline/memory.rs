@@ -12,7 +12,7 @@ use crate::selection::{Admission, Automatic};
 
 /// The state from which the answer follows. Only the `failover` policy chooses pools.
 #[derive(Debug, Clone)]
-pub(super) struct Memory<'a> {
+pub(super) struct RoutingMemory<'a> {
     /// The pool that serves when no override diverts traffic.
     pub(super) home: Option<&'a Pool>,
     /// The pool that serves.
@@ -35,7 +35,7 @@ fn name_of(pool: Option<&Pool>) -> Option<&PoolName> {
     pool.map(|pool| &pool.name)
 }
 
-impl Memory<'_> {
+impl RoutingMemory<'_> {
     pub(super) fn endpoint_admission(&self, endpoint: &Endpoint) -> Admission {
         self.admission.get(&endpoint.name).copied().unwrap_or(Admission::New)
     }
@@ -93,7 +93,7 @@ impl Memory<'_> {
     }
 }
 
-impl PartialEq for Memory<'_> {
+impl PartialEq for RoutingMemory<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.pool_names() == other.pool_names()
             && self.stays_below_min_up == other.stays_below_min_up
@@ -111,7 +111,7 @@ mod tests {
     #[test]
     fn admissions_are_copied_only_when_one_changes() {
         let name = EndpointName::new("e1").expect("a label");
-        let memory = Memory {
+        let memory = RoutingMemory {
             home: None,
             serving: None,
             stays_below_min_up: false,

@@ -50,7 +50,7 @@ use crate::removals::RemovalRoom;
 use crate::selection::{Automatic, Blocked, Decision, Families};
 pub use choose::pin_in_force;
 pub use health::{apply_overrides, strongest_avoiding_intent};
-use memory::Memory;
+use memory::RoutingMemory;
 
 /// Most passes over the changes. One change can enable another, as a recovery does a failover.
 const MAX_PASSES: usize = 4;
@@ -71,16 +71,16 @@ pub struct Inputs<'a> {
     /// Capacities that replace the declared ones.
     pub capacities: &'a ReportedCapacities,
     /// The previous decision.
-    pub previous: Previous<'a>,
+    pub previous: PreviousDecision<'a>,
     /// Limits on automatic changes.
-    pub limits: Limits<'a>,
+    pub limits: AutomationLimits<'a>,
     /// The cluster's time.
     pub now: Timestamp,
 }
 
 /// What earlier decisions have left.
 #[derive(Debug, Clone, Copy)]
-pub struct Previous<'a> {
+pub struct PreviousDecision<'a> {
     /// The home pool and the admissions.
     pub memory: &'a Automatic,
     /// The answer.
@@ -95,7 +95,7 @@ pub struct Previous<'a> {
 
 /// Limits that the cluster puts on the automatic changes of one service; none by default.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Limits<'a> {
+pub struct AutomationLimits<'a> {
     /// End of the new leader's warm-up.
     pub warm_up_until: Timestamp,
     /// Time until which the cluster's budget of moves has no room for this service.
@@ -127,7 +127,7 @@ pub fn decide(inputs: &Inputs<'_>) -> Decision {
 /// The inputs, with what several stages derive from them.
 struct Pipeline<'a> {
     inputs: Inputs<'a>,
-    /// The pools in their [usual order](Self::usual_rank).
+    /// The pools in their [usual order](Self::failback_rank).
     pools: Vec<&'a Pool>,
     /// The pinned pool.
     pin: Option<&'a Pool>,
@@ -148,8 +148,8 @@ struct Pipeline<'a> {
 }
 
 /// A decision in progress.
-struct Draft<'a> {
-    memory: Memory<'a>,
+struct DraftDecision<'a> {
+    memory: RoutingMemory<'a>,
     answer: Selection,
     /// `true` if an override or an edit has changed the answer.
     is_overridden: bool,
@@ -177,13 +177,13 @@ impl<'a> Pipeline<'a> {
             dead_pools: OnceCell::new(),
         };
         let mut pools: Vec<&Pool> = inputs.spec.pools.iter().collect();
-        pools.sort_by_key(|pool| pipeline.usual_rank(pool));
+        pools.sort_by_key(|pool| pipeline.failback_rank(pool));
         pipeline.pools = pools;
         pipeline
     }
 
     /// Runs every stage but the gates: chooses the serving pool, and returns its answer.
-    fn answer(&self, memory: &mut Memory<'a>) -> Selection {
+    fn answer(&self, memory: &mut RoutingMemory<'a>) -> Selection {
         memory.serving = self.choose_pool(memory);
         let answer = self.main_answer(memory);
         let answer = self.add_answer_for_missing_family(answer, memory);

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use holdfast_types::spec::Pool;
 
 use super::gates::ChangeMotive;
-use super::{Draft, Memory, Pipeline, pin_in_force};
+use super::{DraftDecision, Pipeline, RoutingMemory, pin_in_force};
 use crate::decision::{Basis, Cause, Selection, Served, Standing, Step};
 use crate::intent::IntentOwner;
 use crate::quorum::Verdict;
@@ -15,7 +15,7 @@ impl<'a> Pipeline<'a> {
     /// Returns the cause of a change; `None` if it only completes an override or an edit.
     pub(super) fn change_cause(
         &self,
-        draft: &Draft<'a>,
+        draft: &DraftDecision<'a>,
         to: &Selection,
         motive: ChangeMotive<'_>,
     ) -> Option<Cause> {
@@ -38,7 +38,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    pub(super) fn finish_decision(&self, mut draft: Draft<'a>, settled: bool) -> Decision {
+    pub(super) fn finish_decision(&self, mut draft: DraftDecision<'a>, settled: bool) -> Decision {
         let previous = self.inputs.previous;
         let has_new_load = previous.memory.lowered != draft.memory.lowered
             || previous.memory.spill_pools != draft.memory.spill_pools
@@ -50,7 +50,7 @@ impl<'a> Pipeline<'a> {
         Decision {
             steps: self.explanation_steps(&draft),
             removed: limit
-                .map_or(0, |_| self.count_budgeted_removals(previous.answer, &draft.answer)),
+                .map_or(0, |_| self.count_removals_toward_limit(previous.answer, &draft.answer)),
             automatic: draft.memory.into_stored(),
             selection: draft.answer,
             cause: draft.cause,
@@ -60,7 +60,7 @@ impl<'a> Pipeline<'a> {
         }
     }
 
-    fn explanation_steps(&self, draft: &Draft<'a>) -> Vec<Step> {
+    fn explanation_steps(&self, draft: &DraftDecision<'a>) -> Vec<Step> {
         let spec = self.inputs.spec;
         let mut steps = Vec::new();
         if let Some((pin, pool)) = pin_in_force(spec, self.inputs.overrides)
@@ -82,7 +82,7 @@ impl<'a> Pipeline<'a> {
         steps
     }
 
-    fn explain_pool(&self, pool: &Pool, memory: &Memory<'a>) -> Step {
+    fn explain_pool(&self, pool: &Pool, memory: &RoutingMemory<'a>) -> Step {
         let mut up = 0;
         let mut held = 0;
         let mut out = 0;

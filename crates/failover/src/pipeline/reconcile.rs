@@ -8,8 +8,8 @@ use alloc::rc::Rc;
 
 use holdfast_types::spec::{EndpointIndex, Policy, Pool};
 
-use super::health::has_min_up;
-use super::{Draft, Memory, Pipeline, Previous};
+use super::health::has_min_up_endpoints;
+use super::{DraftDecision, Pipeline, PreviousDecision, RoutingMemory};
 use crate::decision::{Basis, Served};
 use crate::intent::IntentEffect;
 use crate::quorum::Verdict;
@@ -17,10 +17,10 @@ use crate::selection::Admission;
 
 impl<'a> Pipeline<'a> {
     /// Returns the answer that overrides and edits give, before any new verdict changes it.
-    pub(super) fn follow_overrides_and_edits(&self) -> Draft<'a> {
+    pub(super) fn follow_overrides_and_edits(&self) -> DraftDecision<'a> {
         let previous = self.inputs.previous.answer;
         let mut memory =
-            self.without_down_endpoints_outside_answer(&self.carry_over_memory(), previous);
+            self.without_down_endpoints_outside_answer(&self.carry_over_routing_memory(), previous);
         memory.stays_below_min_up =
             self.was_below_min_up() && !self.is_redirected_by_overrides(&memory);
         if self.inputs.spec.policy == Policy::Failover {
@@ -41,13 +41,13 @@ impl<'a> Pipeline<'a> {
             answer = self.answer(&mut memory);
         }
         let is_overridden = !answer.same_answer(previous);
-        Draft { memory, answer, is_overridden, cause: None, blocked: None, recheck: None }
+        DraftDecision { memory, answer, is_overridden, cause: None, blocked: None, recheck: None }
     }
 
     /// Returns the previous memory for the declared endpoints, without a home pool.
-    fn carry_over_memory(&self) -> Memory<'a> {
-        let Previous { memory: stored, answer, .. } = self.inputs.previous;
-        let is_replaced = self.is_down_service_replaced();
+    fn carry_over_routing_memory(&self) -> RoutingMemory<'a> {
+        let PreviousDecision { memory: stored, answer, .. } = self.inputs.previous;
+        let is_replaced = self.has_edit_replaced_down_service();
         let admissions = self.inputs.spec.endpoints().map(|(_, endpoint)| {
             let admission = match stored.admission.get(&endpoint.name) {
                 _ if is_replaced => Admission::In,
@@ -57,7 +57,7 @@ impl<'a> Pipeline<'a> {
             };
             (endpoint.name.clone(), admission)
         });
-        Memory {
+        RoutingMemory {
             home: None,
             serving: self.pool(answer.active.as_ref()),
             stays_below_min_up: false,
@@ -71,7 +71,7 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if the answer was below `min_up` already.
     fn was_below_min_up(&self) -> bool {
-        let Previous { answer, memory, .. } = self.inputs.previous;
+        let PreviousDecision { answer, memory, .. } = self.inputs.previous;
         let Some(pool) = self.pool(answer.active.as_ref()) else { return false };
         // An address family that has nothing else keeps its removed endpoints in the answer.
         let counts = |it: &&Served| {
@@ -83,7 +83,7 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if the overrides now choose another pool, or free the only standbys.
     ///
     /// Any other change leaves a failover that a gate holds as it is.
-    fn is_redirected_by_overrides(&self, memory: &Memory<'a>) -> bool {
+    fn is_redirected_by_overrides(&self, memory: &RoutingMemory<'a>) -> bool {
         let before = self.inputs.previous.overrides;
         let has_new_target = self.records(IntentEffect::Prefer).any(|it| !before.contains(it));
         let mut standbys =
@@ -95,14 +95,14 @@ impl<'a> Pipeline<'a> {
 
     /// Returns `true` if endpoints are served unchecked, so that a new service resolves at once.
     fn is_new_service(&self) -> bool {
-        let Previous { answer, last_good, .. } = self.inputs.previous;
+        let PreviousDecision { answer, last_good, .. } = self.inputs.previous;
         let awaits_first_verdict = answer.basis == Basis::Unjudged && last_good.is_none();
         let has_no_answer = answer.served.is_empty() && !answer.refused;
         awaits_first_verdict || has_no_answer
     }
 
     /// Returns `true` if an edit has replaced everything in a service that was down.
-    fn is_down_service_replaced(&self) -> bool {
+    fn has_edit_replaced_down_service(&self) -> bool {
         let is_open = |pool: &Pool| pool.endpoints.iter().any(|it| !self.is_excluded(&it.name));
         self.inputs.is_edited
             && self.inputs.previous.answer.basis == Basis::AllDown
@@ -119,8 +119,9 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the previous home pool, unless it is gone or a pin has led back to a better one.
-    fn home_pool(&self, memory: &Memory<'a>) -> Option<&'a Pool> {
-        if self.inputs.is_edited && (self.is_new_service() || self.is_down_service_replaced()) {
+    fn home_pool(&self, memory: &RoutingMemory<'a>) -> Option<&'a Pool> {
+        if self.inputs.is_edited && (self.is_new_service() || self.has_edit_replaced_down_service())
+        {
             return self.preferred_pool();
         }
         let previous = self.pool(self.inputs.previous.memory.active.as_ref());
@@ -131,25 +132,25 @@ impl<'a> Pipeline<'a> {
         previous
             .into_iter()
             .chain(pinned)
-            .min_by_key(|pool| self.usual_rank(pool))
+            .min_by_key(|pool| self.failback_rank(pool))
             .or_else(|| self.pools.iter().copied().find(is_viable))
             .or_else(|| self.preferred_pool())
     }
 
     /// Makes up for the endpoints that an edit took from the home pool, or from the whole service.
-    fn replace_removed_endpoints(&self, memory: &mut Memory<'a>) {
+    fn replace_removed_endpoints(&self, memory: &mut RoutingMemory<'a>) {
         let has_enough = match memory.home {
-            Some(home) => has_min_up(home, |endpoint| memory.is_admitted(endpoint)),
+            Some(home) => has_min_up_endpoints(home, |endpoint| memory.is_admitted(endpoint)),
             None => memory.admission.values().any(|admission| *admission == Admission::In),
         };
         if has_enough || !self.has_edited_endpoints(memory) {
             return;
         }
         if let Some(home) = memory.home
-            && let Some(standby) = self.standby_after_edit(home, memory)
+            && let Some(standby) = self.standby_for_emptied_pool(home, memory)
         {
             let is_temporary = Self::awaits_verdicts(home, memory)
-                && self.usual_rank(home) < self.usual_rank(standby);
+                && self.failback_rank(home) < self.failback_rank(standby);
             if !is_temporary {
                 memory.home = Some(standby);
             }
@@ -166,7 +167,7 @@ impl<'a> Pipeline<'a> {
     /// Returns `true` if an edit took a served endpoint away, or left the home pool to new ones.
     ///
     /// Any other shortage comes from failures, and an edit must not release their held failover.
-    fn has_edited_endpoints(&self, memory: &Memory<'a>) -> bool {
+    fn has_edited_endpoints(&self, memory: &RoutingMemory<'a>) -> bool {
         let declared = EndpointIndex::new(self.inputs.spec);
         let is_gone = |served: &Served| {
             declared.get(&served.endpoint).is_none_or(|(pool, endpoint)| {
@@ -178,7 +179,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the pool that takes over from an emptied home pool.
-    fn standby_after_edit(&self, home: &Pool, memory: &Memory<'a>) -> Option<&'a Pool> {
+    fn standby_for_emptied_pool(
+        &self,
+        home: &Pool,
+        memory: &RoutingMemory<'a>,
+    ) -> Option<&'a Pool> {
         if !Self::awaits_verdicts(home, memory) {
             return self.first_up(memory);
         }
@@ -186,7 +191,8 @@ impl<'a> Pipeline<'a> {
         let is_held = self.inputs.limits.hold.is_some() || self.is_automation_off();
         let was_down = self.inputs.previous.answer.basis == Basis::AllDown;
         let is_allowed = |pool: &&Pool| was_down || !is_held && !self.crosses_region(pool);
-        let still_serves = |pool: &&Pool| has_min_up(pool, |it| self.is_usable(it, memory));
+        let still_serves =
+            |pool: &&Pool| has_min_up_endpoints(pool, |it| self.is_usable(it, memory));
         memory.serving.filter(still_serves).or_else(|| self.first_up(memory).filter(is_allowed))
     }
 }

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use holdfast_types::spec::{AllDown, Endpoint, EndpointIndex, Pool, Service};
 
-use super::{Memory, Pipeline, pin_in_force};
+use super::{Pipeline, RoutingMemory, pin_in_force};
 use crate::capacity::FULL;
 use crate::decision::{Basis, Selection, Served};
 use crate::intent::{Intent, IntentEffect};
@@ -34,14 +34,14 @@ pub(super) fn active_traffic_share<'a>(
     pin_in_force(spec, overrides).is_none().then_some((pool, percent))
 }
 
-fn selection(pool: Option<&Pool>, served: Vec<Served>, basis: Basis) -> Selection {
+fn new_selection(pool: Option<&Pool>, served: Vec<Served>, basis: Basis) -> Selection {
     let active = pool.map(|pool| pool.name.clone());
     Selection { active, served, refused: false, basis, family: None }
 }
 
 impl<'a> Pipeline<'a> {
     /// Returns the answer before address families and load are considered.
-    pub(super) fn main_answer(&self, memory: &Memory<'a>) -> Selection {
+    pub(super) fn main_answer(&self, memory: &RoutingMemory<'a>) -> Selection {
         let only_pool = self.pin.or(memory.serving);
         let pools = only_pool.map_or(&self.inputs.spec.pools[..], core::slice::from_ref);
         let alive = pools.iter().flat_map(members).filter(|(_, it)| self.is_alive(it, memory));
@@ -53,7 +53,7 @@ impl<'a> Pipeline<'a> {
             self.all_down_answer(memory.serving)
         } else {
             let basis = self.basis(&served, memory);
-            selection(memory.serving, served, basis)
+            new_selection(memory.serving, served, basis)
         };
         self.apply_traffic_share(answer, memory)
     }
@@ -79,7 +79,7 @@ impl<'a> Pipeline<'a> {
         self.previously_served.get_or_init(|| names.collect()).contains(&endpoint.name)
     }
 
-    fn basis(&self, served: &[Served], memory: &Memory<'a>) -> Basis {
+    fn basis(&self, served: &[Served], memory: &RoutingMemory<'a>) -> Basis {
         let is_away = |home| !memory.is_serving(home) && !Self::awaits_verdicts(home, memory);
         let is_overridden =
             |it: &Served| self.forced.contains_key(&it.endpoint) || self.is_excluded(&it.endpoint);
@@ -96,7 +96,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Gives a pool its share if it has `min_up` endpoints, and everything if the rest has none.
-    fn apply_traffic_share(&self, rest: Selection, memory: &Memory<'a>) -> Selection {
+    fn apply_traffic_share(&self, rest: Selection, memory: &RoutingMemory<'a>) -> Selection {
         let Some((pool, percent)) = self.share else { return rest };
         let can_serve = |it: &Endpoint| self.is_alive(it, memory) && !self.health(&it.name).drained;
         let shared: Vec<Served> =
@@ -107,12 +107,12 @@ impl<'a> Pipeline<'a> {
         let rest_is_usable = rest.basis != Basis::AllDown
             && rest.served.iter().all(|served| !self.is_excluded(&served.endpoint));
         if percent >= FULL || !rest_is_usable {
-            return selection(memory.serving.and(Some(pool)), shared, Basis::Ordered);
+            return new_selection(memory.serving.and(Some(pool)), shared, Basis::Ordered);
         }
         let by_weight = self.inputs.spec.policy.spread().is_one();
         let mut served = distribute_traffic_share(rest.served, FULL - percent, by_weight);
         served.extend(distribute_traffic_share(shared, percent, by_weight));
-        selection(memory.serving, served, Basis::Split)
+        new_selection(memory.serving, served, Basis::Split)
     }
 
     /// Returns the answer of the all-down policy. Only `fail_closed` leaves it empty.
@@ -127,7 +127,7 @@ impl<'a> Pipeline<'a> {
         let mut candidates: Vec<Member<'a>> = match &spec.failover.all_down {
             AllDown::FailClosed => {
                 let refused = spec.endpoints().next().is_some();
-                return Selection { refused, ..selection(serving, Vec::new(), Basis::AllDown) };
+                return Selection { refused, ..new_selection(serving, Vec::new(), Basis::AllDown) };
             }
             AllDown::Fallback(name) => of_pool(self.pool(Some(name))),
             AllDown::LastKnownGood => last_good(),
@@ -139,11 +139,14 @@ impl<'a> Pipeline<'a> {
         if candidates.is_empty() {
             candidates.extend(spec.endpoints());
         }
-        selection(serving, self.without_excluded(candidates), Basis::AllDown)
+        new_selection(serving, self.without_excluded_endpoints(candidates), Basis::AllDown)
     }
 
     /// Leaves out the endpoints that are avoided or forced down, unless all are.
-    pub(super) fn without_excluded(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
+    pub(super) fn without_excluded_endpoints(
+        &self,
+        mut candidates: Vec<Member<'a>>,
+    ) -> Vec<Served> {
         let is_included = |(_, endpoint): &Member<'_>| !self.is_excluded(&endpoint.name);
         if candidates.iter().any(is_included) {
             candidates.retain(is_included);

@@ -55,7 +55,12 @@ pub struct SiteOutage {
 
 impl SiteOutage {
     /// Predicts how long clients are without a service, as [`predict`] does for a lone failure.
-    pub fn predict(self, service: &Service, old_ttl: Duration, group: GroupTimes) -> Recovery {
+    pub fn predict_recovery(
+        self,
+        service: &Service,
+        old_ttl: Duration,
+        group: GroupTimes,
+    ) -> Recovery {
         let mut recovery = predict(service, old_ttl, group);
         let checks =
             service.required_checks().map(|check| (self.detection_time(check, group), check));
@@ -69,14 +74,14 @@ impl SiteOutage {
     }
 
     /// Returns by what a service misses its recovery time objective, under this floor of TTLs.
-    pub fn shortfall(
+    pub fn rto_shortfall(
         self,
         service: &Service,
         floor: Duration,
         group: GroupTimes,
     ) -> Option<Shortfall> {
         let rto = service.context.objectives.rto?;
-        let recovery = self.predict(service, calm_ttl(&service.dns, floor), group);
+        let recovery = self.predict_recovery(service, calm_ttl(&service.dns, floor), group);
         let limit = self.probes.limit;
         (recovery.total().worst > rto).then_some(Shortfall { rto, recovery, limit })
     }

@@ -140,10 +140,10 @@ fn a_slow_detection_is_mended_by_the_settings_that_count_for_its_check() {
 fn a_site_outage_adds_the_wait_for_slots_and_names_the_limit() {
     let mut declared = service(Vec::from([check("http", 10, 4, 3, 1)]));
     declared.context.objectives.rto = Some(seconds(60));
-    assert_eq!(SiteOutage::default().shortfall(&declared, seconds(5), GROUP), None);
+    assert_eq!(SiteOutage::default().rto_shortfall(&declared, seconds(5), GROUP), None);
     let probes = ProbeDelay { per_round: seconds(20), limit: Some(ProbeLimit::PerHost) };
     let outage = SiteOutage { probes, takeover: seconds(3) };
-    let missed = outage.shortfall(&declared, seconds(5), GROUP).expect("probes wait too long");
+    let missed = outage.rto_shortfall(&declared, seconds(5), GROUP).expect("probes wait too long");
     let expected = "60s cannot be reached: detection 82.5s + commit 2s + publish 1s + ttl 30s = \
         115.5s if all endpoints hang at once; raise probe.per_host";
     assert_eq!(alloc::format!("{missed}"), expected);
@@ -153,7 +153,10 @@ fn a_site_outage_adds_the_wait_for_slots_and_names_the_limit() {
 fn a_fast_check_waits_for_the_new_leader_to_take_over() {
     let declared = service(Vec::from([check("http", 2, 1, 1, 1)]));
     let outage = SiteOutage { takeover: seconds(10), ..SiteOutage::default() };
-    assert_eq!(outage.predict(&declared, Duration::ZERO, GROUP).total().worst, seconds(13));
+    assert_eq!(
+        outage.predict_recovery(&declared, Duration::ZERO, GROUP).total().worst,
+        seconds(13)
+    );
 }
 
 #[test]

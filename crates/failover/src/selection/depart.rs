@@ -26,19 +26,23 @@ impl Selector<'_> {
         let cause = self.departure_cause(draft);
         let next = self.state_after_failures(draft, true);
         self.try_change(draft, next, cause, |scope| self.departure_gate(scope, 0));
-        if !self.inputs.counts_only_pool_moves() || draft.blocked.is_none() {
+        if !self.inputs.counts_only_pool_changes_as_moves() || draft.blocked.is_none() {
             return;
         }
         let next = self.state_after_failures(draft, false);
         let wanted = self.project(&next);
         if wanted.basis != Basis::AllDown && !draft.selection.changes_pool(&wanted) {
             self.try_change(draft, next, cause, |scope| self.departure_gate(scope, 0));
-            self.remove_within_budget(draft, cause);
+            self.remove_failed_endpoints_within_limit(draft, cause);
         }
     }
 
     /// Removes as many dead endpoints as the group's budget has room for, if not all of them fit.
-    fn remove_within_budget(&self, draft: &mut DraftDecision, cause: Option<Cause>) {
+    fn remove_failed_endpoints_within_limit(
+        &self,
+        draft: &mut DraftDecision,
+        cause: Option<Cause>,
+    ) {
         let Some(room) = self.inputs.guide.room else { return };
         let used = self.count_removed_endpoints(self.inputs.current, &draft.selection);
         let served = draft.selection.served.iter().map(|entry| &entry.endpoint);

@@ -48,8 +48,11 @@ type Member<'a> = (&'a Pool, &'a Endpoint);
 impl<'a> Selector<'a> {
     /// Adds a separate answer for the family that a selection lacks, if there is one.
     pub(super) fn with_family(&self, mut selection: Selection, automatic: &Automatic) -> Selection {
-        let family = if self.keeps_only_ipv4(&selection, automatic.family_pool.as_ref(), automatic)
-        {
+        let family = if self.should_answer_only_ipv4(
+            &selection,
+            automatic.family_pool.as_ref(),
+            automatic,
+        ) {
             selection = Selection {
                 active: selection.active,
                 basis: Basis::Healthy,
@@ -90,7 +93,7 @@ impl<'a> Selector<'a> {
             return;
         }
         let main = self.project_main(automatic);
-        if !is_gated && self.keeps_only_ipv4(&main, former.as_ref(), automatic) {
+        if !is_gated && self.should_answer_only_ipv4(&main, former.as_ref(), automatic) {
             automatic.family_pool = former;
             return;
         }
@@ -129,7 +132,7 @@ impl<'a> Selector<'a> {
 
     /// Returns `true` if IPv4 has failed over to `standby`, and stays there although the active
     /// pool has nothing left.
-    fn keeps_only_ipv4(
+    fn should_answer_only_ipv4(
         &self,
         main: &Selection,
         standby: Option<&PoolName>,
@@ -180,7 +183,7 @@ impl<'a> Selector<'a> {
             self.candidates().filter(|pool| !self.usable_in(pool, family, automatic).all(was_down));
         eligible.min_by_key(|pool| {
             let is_short =
-                self.pool_standing(pool, automatic, HealthView::WithOverrides) == Standing::Down;
+                self.pool_health(pool, automatic, HealthView::WithOverrides) == Standing::Down;
             (self.family_up_since(pool, family, automatic).is_none(), is_short)
         })
     }
@@ -277,7 +280,7 @@ impl<'a> Selector<'a> {
         let is_closed =
             self.pin.is_none() && self.inputs.spec.failover.all_down == AllDown::FailClosed;
         if served.is_empty() && !is_closed {
-            served = self.without_excluded(members().filter(is_allowed).collect());
+            served = self.without_excluded_endpoints(members().filter(is_allowed).collect());
         }
         (served, Basis::AllDown)
     }

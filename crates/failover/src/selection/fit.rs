@@ -31,7 +31,7 @@ impl Selector<'_> {
             automatic.active = self.active_pool(&automatic);
         }
         if self.inputs.declared {
-            self.reconcile_load(&mut automatic);
+            self.drop_obsolete_load_limits(&mut automatic);
             self.replace_removed_endpoints(&mut automatic);
         }
         self.release_standby(self.inputs.current, &mut automatic);
@@ -52,7 +52,7 @@ impl Selector<'_> {
 
     /// Returns `true` if a declaration replaced a service that was down, and nothing in it has a
     /// verdict.
-    fn replaces_dead_service(&self) -> bool {
+    fn has_edit_replaced_down_service(&self) -> bool {
         let mut endpoints = self.inputs.footings.values();
         let preferred = self.pools.iter().find(|pool| !pool.endpoints.is_empty());
         let has_candidate =
@@ -66,7 +66,7 @@ impl Selector<'_> {
 
     /// Returns the admissions of the declared endpoints; new ones normally wait for a verdict.
     fn admissions(&self) -> SmallMap<EndpointName, Admission> {
-        let starts_over = self.replaces_dead_service();
+        let starts_over = self.has_edit_replaced_down_service();
         let initial = if starts_over || self.serves_unchecked_endpoints() {
             Admission::In
         } else {
@@ -92,22 +92,21 @@ impl Selector<'_> {
         let present = self.inputs.automatic.active.as_ref().and_then(|name| self.pool(name));
         let first = || self.pools.iter().copied().find(|pool| populated(pool));
         if self.inputs.declared
-            && (self.serves_unchecked_endpoints() || self.replaces_dead_service())
+            && (self.serves_unchecked_endpoints() || self.has_edit_replaced_down_service())
         {
             return first().or(self.pools.first().copied()).map(|pool| pool.name.clone());
         }
         let present = present.filter(populated);
         if let Some((pin, _)) = self.pin
             && present.is_none_or(|present| self.is_better(pin, present))
-            && self.pool_standing(pin, automatic, HealthView::WithOverrides) == Standing::Up
+            && self.pool_health(pin, automatic, HealthView::WithOverrides) == Standing::Up
         {
             return Some(pin.name.clone());
         }
         let awaited = || {
             self.pools.iter().copied().find(|pool| {
                 self.awaits_verdicts(pool, automatic)
-                    || self.pool_standing(pool, automatic, HealthView::WithOverrides)
-                        == Standing::Up
+                    || self.pool_health(pool, automatic, HealthView::WithOverrides) == Standing::Up
             })
         };
         let preferred = || awaited().or_else(first).or(self.pools.first().copied());
@@ -120,7 +119,8 @@ impl Selector<'_> {
         let active = automatic.active.as_ref().and_then(|name| self.pool(name));
         let lacks_endpoints = match active {
             Some(pool) => {
-                self.count_usable(pool, automatic, HealthView::Verdicts) < usize::from(pool.min_up)
+                self.count_usable_endpoints(pool, automatic, HealthView::Verdicts)
+                    < usize::from(pool.min_up)
             }
             None => !automatic.admission.values().any(|admission| *admission == Admission::In),
         };
@@ -163,7 +163,8 @@ impl Selector<'_> {
 
     /// Returns `true` if overrides leave a pool enough usable endpoints.
     fn has_enough_usable_endpoints(&self, pool: &Pool, automatic: &Automatic) -> bool {
-        self.count_usable(pool, automatic, HealthView::WithOverrides) >= usize::from(pool.min_up)
+        self.count_usable_endpoints(pool, automatic, HealthView::WithOverrides)
+            >= usize::from(pool.min_up)
     }
 
     /// Hands over to a pool that is up, if a declaration or the end of an override left nothing in the
@@ -203,7 +204,7 @@ impl Selector<'_> {
         let awaits_verdicts = self.awaits_verdicts(active, automatic);
         let emptied = (awaits_verdicts
             || active.endpoints.iter().any(|endpoint| self.is_excluded(endpoint)))
-            && self.count_usable(active, automatic, HealthView::WithOverrides) < min_up;
+            && self.count_usable_endpoints(active, automatic, HealthView::WithOverrides) < min_up;
         let detour = automatic.detour.take().filter(|name| *name != active.name);
         let detour = detour.and_then(|name| self.pool(&name));
         let detour = detour.filter(|pool| self.has_enough_usable_endpoints(pool, automatic));
@@ -218,7 +219,7 @@ impl Selector<'_> {
             };
             automatic.detour = detour.or_else(up).map(|pool| pool.name.clone());
         } else if let Some(detour) = detour
-            && self.count_usable(active, automatic, HealthView::Verdicts) < min_up
+            && self.count_usable_endpoints(active, automatic, HealthView::Verdicts) < min_up
             && !awaits_verdicts
         {
             automatic.active = Some(detour.name.clone());

@@ -22,7 +22,7 @@ impl Automatic {
 
 impl Selector<'_> {
     /// Drops the weights and spills that a declaration has ended, whatever the brakes say.
-    pub(super) fn reconcile_load(&self, automatic: &mut Automatic) {
+    pub(super) fn drop_obsolete_load_limits(&self, automatic: &mut Automatic) {
         let spec = self.inputs.spec;
         automatic
             .lowered
@@ -65,7 +65,7 @@ impl Selector<'_> {
             return Vec::new();
         }
         let is_fit = |pool: &&&Pool| {
-            self.pool_standing(pool, automatic, HealthView::WithOverrides) == Standing::Up
+            self.pool_health(pool, automatic, HealthView::WithOverrides) == Standing::Up
                 || (automatic.spill_pools.contains(&pool.name) && self.was_up(pool, automatic))
         };
         self.pools.iter().filter(is_fit).map(|pool| pool.name.clone()).collect()
@@ -88,7 +88,7 @@ impl Selector<'_> {
     }
 
     /// Returns `true` for a standby without headroom, which is no improvement on a pool that has it.
-    pub(super) fn loses_headroom(&self, pool: &Pool, serving: &Pool) -> bool {
+    pub(super) fn would_move_lose_headroom(&self, pool: &Pool, serving: &Pool) -> bool {
         let is_standby = self.pools.iter().any(|other| self.is_better(other, pool));
         is_standby && self.needs_approval(pool) && !self.needs_approval(serving)
     }
@@ -140,7 +140,8 @@ impl Selector<'_> {
             automatic.spill_pools.contains(&pool.name)
                 && !self.inputs.spec.forbids_move(Some(&serving.name), Some(&pool.name))
         });
-        let targets = targets.map(|pool| (*pool, self.spill_endpoints(pool, selection, automatic)));
+        let targets =
+            targets.map(|pool| (*pool, self.spillover_endpoints(pool, selection, automatic)));
         let targets = targets.filter(|(pool, members)| members.len() >= usize::from(pool.min_up));
         let mut rest = FULL;
         let mut served = Vec::new();
@@ -168,7 +169,7 @@ impl Selector<'_> {
     /// Returns the endpoints of a pool that may share the answers of a selection.
     ///
     /// One with an address family that the selection lacks would get all clients of that family.
-    fn spill_endpoints(
+    fn spillover_endpoints(
         &self,
         pool: &Pool,
         selection: &Selection,

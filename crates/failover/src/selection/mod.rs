@@ -162,12 +162,12 @@ impl Inputs<'_> {
     }
 
     /// Whether the group's budget also blocks a move to a pool that recovers in the same entry.
-    fn budget_applies_to_recoveries(&self) -> bool {
+    fn move_limit_applies_to_recoveries(&self) -> bool {
         self.version_15
     }
 
     /// Whether only a change of pool is a move. Logic version 1 counts every change.
-    fn counts_only_pool_moves(&self) -> bool {
+    fn counts_only_pool_changes_as_moves(&self) -> bool {
         self.departures.is_some()
     }
 }
@@ -337,7 +337,7 @@ impl Selector<'_> {
         let held = gate(scope).or_else(|| self.approval_gate(&draft.selection, &wanted));
         match held.or_else(|| self.removal_gate(&draft.selection, &wanted)) {
             Some((reason, until)) => {
-                if self.inputs.counts_only_pool_moves() {
+                if self.inputs.counts_only_pool_changes_as_moves() {
                     draft.recheck = draft.recheck.into_iter().chain(until).min();
                 }
                 draft.blocked.get_or_insert(Blocked { reason, until, wanted });
@@ -369,7 +369,7 @@ impl Selector<'_> {
                 && self.health_ignoring_traffic_share(&entry.endpoint).drained
         };
         let cannot_serve = |entry: &Served| self.has_failed(entry) || is_drained(entry);
-        if !self.inputs.counts_only_pool_moves() {
+        if !self.inputs.counts_only_pool_changes_as_moves() {
             MoveScope::BetweenPools
         } else if !from.changes_pool(to) {
             MoveScope::WithinPool

@@ -92,7 +92,7 @@ impl<'a> Selector<'a> {
     ///
     /// An operator who drains the last endpoint does not want another drained one back.
     fn keep_drained_answer(&self, automatic: &Automatic) -> Option<Selection> {
-        if !self.inputs.counts_only_pool_moves() {
+        if !self.inputs.counts_only_pool_changes_as_moves() {
             return None;
         }
         let is_alive = |(pool, endpoint): &(&Pool, &Endpoint)| {
@@ -180,19 +180,19 @@ impl<'a> Selector<'a> {
                 let endpoints = fallback
                     .into_iter()
                     .flat_map(|pool| pool.endpoints.iter().map(move |endpoint| (pool, endpoint)));
-                self.without_excluded(endpoints.collect())
+                self.without_excluded_endpoints(endpoints.collect())
             }
             AllDown::LastKnownGood => self.last_known_good(),
             // Standbys refuse writes, while the last primary may come back.
             AllDown::FailOpen if spec.follows_primary() => self.last_known_good(),
             AllDown::FailOpen if self.inputs.guide.stays => {
                 let own = spec.endpoints().filter(|(pool, _)| Some(&pool.name) == active.as_ref());
-                self.without_excluded(own.collect())
+                self.without_excluded_endpoints(own.collect())
             }
             AllDown::FailOpen => Vec::new(),
         };
         let served = if served.is_empty() {
-            self.without_excluded(spec.endpoints().collect())
+            self.without_excluded_endpoints(spec.endpoints().collect())
         } else {
             served
         };
@@ -202,11 +202,14 @@ impl<'a> Selector<'a> {
     fn last_known_good(&self) -> Vec<Served> {
         let Some(good) = self.inputs.last_good else { return Vec::new() };
         let still_declared = |entry: &Served| self.inputs.spec.endpoint(&entry.endpoint);
-        self.without_excluded(good.served.iter().filter_map(still_declared).collect())
+        self.without_excluded_endpoints(good.served.iter().filter_map(still_declared).collect())
     }
 
     /// Removes the endpoints that an operator took out, unless nothing else is left.
-    pub(super) fn without_excluded(&self, endpoints: Vec<(&Pool, &Endpoint)>) -> Vec<Served> {
+    pub(super) fn without_excluded_endpoints(
+        &self,
+        endpoints: Vec<(&Pool, &Endpoint)>,
+    ) -> Vec<Served> {
         let kept = endpoints.iter().filter(|(_, endpoint)| !self.is_excluded(endpoint));
         let kept: Vec<Served> = kept.copied().map(serve).collect();
         if kept.is_empty() { endpoints.into_iter().map(serve).collect() } else { kept }

@@ -15,7 +15,7 @@ impl Selector<'_> {
         for pool in &self.pools {
             let EndpointCounts { up, unknown, out, .. } =
                 self.counts(pool, &draft.automatic, HealthView::WithOverrides);
-            let standing = self.pool_standing(pool, &draft.automatic, HealthView::WithOverrides);
+            let standing = self.pool_health(pool, &draft.automatic, HealthView::WithOverrides);
             steps.push(Step::Pool {
                 pool: pool.name.clone(),
                 priority: pool.priority,

@@ -44,7 +44,7 @@ impl Selector<'_> {
     ///
     /// Otherwise the departure would find no pool, and a rescue would make its move without a gate.
     pub(super) fn readmit_healthy_standbys(&self, draft: &mut DraftDecision) {
-        if !self.inputs.budget_applies_to_recoveries()
+        if !self.inputs.move_limit_applies_to_recoveries()
             || self.inputs.brakes.group_full_until.is_none()
         {
             return;
@@ -137,10 +137,12 @@ impl Selector<'_> {
         }
         let present = detour.unwrap_or(active);
         let is_up = |pool: &Pool| {
-            self.pool_standing(pool, &draft.automatic, HealthView::WithOverrides) == Standing::Up
+            self.pool_health(pool, &draft.automatic, HealthView::WithOverrides) == Standing::Up
         };
         let better = self.candidates().find(|pool| {
-            self.is_better(pool, present) && is_up(pool) && !self.loses_headroom(pool, present)
+            self.is_better(pool, present)
+                && is_up(pool)
+                && !self.would_move_lose_headroom(pool, present)
         });
         let Some(better) = better else { return };
         let mut next = draft.automatic.clone();
@@ -166,7 +168,7 @@ impl Selector<'_> {
             && let Some(present) = answer.pool.as_ref().and_then(|name| self.pool(name))
             && let Some(better) = self.best_pool_for_family(answer.family, &draft.automatic)
             && self.is_better(better, present)
-            && !self.loses_headroom(better, present)
+            && !self.would_move_lose_headroom(better, present)
             && let since @ Some(_) = self.family_up_since(better, answer.family, &draft.automatic)
         {
             let mut next = draft.automatic.clone();

@@ -127,7 +127,7 @@ impl<'a> Selector<'a> {
     }
 
     /// Returns the number of a pool's usable endpoints, regardless of their verdicts.
-    pub(super) fn count_usable(
+    pub(super) fn count_usable_endpoints(
         &self,
         pool: &Pool,
         automatic: &Automatic,
@@ -165,7 +165,7 @@ impl<'a> Selector<'a> {
         counts
     }
 
-    pub(super) fn pool_standing(
+    pub(super) fn pool_health(
         &self,
         pool: &Pool,
         automatic: &Automatic,
@@ -199,8 +199,8 @@ impl<'a> Selector<'a> {
     /// overrides.
     pub(super) fn is_dead(&self, pool: &Pool, automatic: &Automatic) -> bool {
         !self.awaits_verdicts(pool, automatic)
-            && self.pool_standing(pool, automatic, HealthView::Verdicts) == Standing::Down
-            && self.pool_standing(pool, automatic, HealthView::WithOverrides) == Standing::Down
+            && self.pool_health(pool, automatic, HealthView::Verdicts) == Standing::Down
+            && self.pool_health(pool, automatic, HealthView::WithOverrides) == Standing::Down
     }
 
     /// Returns `true` if `prevent_cross_region` keeps the service from a pool.
@@ -218,7 +218,7 @@ impl<'a> Selector<'a> {
     /// Returns the first pool, by priority, to which a service can move.
     pub(super) fn first_pool_up(&self, automatic: &Automatic) -> Option<&'a Pool> {
         self.candidates().find(|pool| {
-            self.pool_standing(pool, automatic, HealthView::WithOverrides) == Standing::Up
+            self.pool_health(pool, automatic, HealthView::WithOverrides) == Standing::Up
         })
     }
 

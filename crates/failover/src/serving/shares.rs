@@ -13,22 +13,22 @@ use holdfast_types::spec::{AddressFamily, Policy, RecordData};
 use super::{LazyServing, Serving, ServingEndpoint, ServingPool};
 use crate::answers::{NameAnswers, Pick, RecordSet};
 use crate::decision::Served;
-use crate::family_index::FamilyIndex;
+use crate::family_index::AddressFamilyIndex;
 use crate::service_sets::{SetBuilder, WEIGHT_SCALE};
 
 impl LazyServing {
     /// Gives traffic to exactly those endpoints and addresses that some client gets from `builder`.
     #[must_use]
-    pub fn align_with_dns(self, builder: &SetBuilder<'_>, answered: &[Served]) -> Self {
+    pub fn align_with_dns_answers(self, builder: &SetBuilder<'_>, answered: &[Served]) -> Self {
         let any_family = builder.reachable_endpoints(answered, None);
         let ipv4 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv4));
         let ipv6 = builder.reachable_endpoints(answered, Some(AddressFamily::Ipv6));
-        let separate = FamilyIndex::new(builder.separate);
+        let separate = AddressFamilyIndex::new(builder.separate);
         let before = self.get();
         let mut serving = Serving::clone(&before);
         for endpoint in serving.pools.iter_mut().flat_map(|pool| &mut pool.endpoints) {
             let name = &endpoint.name;
-            if separate.is_dead(name) {
+            if separate.is_served_while_down(name) {
                 continue;
             }
             let is_answered = |ip: &IpAddr| match ip {
@@ -66,7 +66,7 @@ impl ServingPool {
 
 impl Serving {
     /// Divides the weight of each endpoint among its records in a set.
-    fn record_weights(&self, records: &[(RecordData, u32)]) -> Vec<u64> {
+    fn weights_by_record(&self, records: &[(RecordData, u32)]) -> Vec<u64> {
         let positions: BTreeMap<&RecordData, usize> =
             records.iter().map(|(data, _)| data).zip(0..).collect();
         let mut weights = alloc::vec![0; records.len()];
@@ -94,11 +94,11 @@ impl NameAnswers {
     /// Returns the records of an A, AAAA or CNAME set that get traffic, with their relative shares.
     ///
     /// There is at least one record, and every share is positive.
-    pub fn record_shares(&self, set: &RecordSet) -> Vec<(RecordData, u32)> {
+    pub fn traffic_shares_by_record(&self, set: &RecordSet) -> Vec<(RecordData, u32)> {
         let records = set.usual_records();
         let is_equal = matches!(set.pick, Pick::All | Pick::Rotate(_));
         let serving = self.serving.as_ref().filter(|_| !is_equal);
-        let weights = serving.map(|serving| serving.get().record_weights(records));
+        let weights = serving.map(|serving| serving.get().weights_by_record(records));
         // No endpoint has a share in an address family that is all down, yet DNS answers it.
         let declared = matches!(set.pick, Pick::Weighted(_) | Pick::Sticky(_))
             .then(|| records.iter().map(|(_, weight)| u64::from(*weight)).collect::<Vec<_>>());
@@ -110,12 +110,12 @@ impl NameAnswers {
         shares.map(|((data, _), weight)| (data.clone(), narrow(weight))).collect()
     }
 
-    /// Returns the records that best approximate [`Self::record_shares`] without weights.
+    /// Returns the records that best approximate [`Self::traffic_shares_by_record`] without weights.
     ///
     /// Plain records share traffic equally, so the minor pool of a ramp or spill is left out: a shift
     /// of 1% would otherwise become one of 50%. A name has only one CNAME.
     pub fn unweighted_records(&self, set: &RecordSet, policy: &Policy) -> Vec<RecordData> {
-        let mut shares = self.record_shares(set);
+        let mut shares = self.traffic_shares_by_record(set);
         if let Some(serving) = self.serving.as_ref().filter(|_| *policy == Policy::Failover) {
             let major = serving.get().records_of_busiest_pools();
             // An address family that only a minor pool has keeps its records.
@@ -153,7 +153,7 @@ mod tests {
         let latencies = Latencies::default();
         let builder = SetBuilder::new(spec, &hosts, Duration::from_secs(30), &latencies);
         let serving = LazyServing::from(Serving::of(spec, &Selection::default(), &served, &hosts));
-        let serving = Some(serving.align_with_dns(&builder, &served));
+        let serving = Some(serving.align_with_dns_answers(&builder, &served));
         NameAnswers::new(
             NameTerms { serving, ..NameTerms::default() },
             builder.sets(&served).into(),

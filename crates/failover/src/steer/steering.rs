@@ -193,7 +193,7 @@ impl Steering {
     }
 
     /// Returns the records of each group in a pool to which some rule, or the lack of one, leads.
-    pub(crate) fn reachable_groups(&self) -> impl Iterator<Item = &[u16]> {
+    pub(crate) fn reachable_record_groups(&self) -> impl Iterator<Item = &[u16]> {
         let pools = (0u16..).zip(self.groups.chunks(self.columns));
         let pools = pools.filter(|(row, _)| self.rows.contains(row));
         pools.flat_map(|(_, groups)| groups).map(|group| &*group.records)

@@ -61,7 +61,7 @@ impl Seen {
 }
 
 /// Returns those who may still act under a withdrawn grant.
-fn remaining_holders(
+fn holders_of_withdrawn_lease(
     id: &ServiceId,
     grant: &Authorization,
     withdrawal: &Withdrawal,
@@ -109,7 +109,7 @@ impl LeaseWatch {
                 epoch,
                 wait: over_after(new.lease),
                 since,
-                renewed: remaining_holders(id, new, withdrawal)
+                renewed: holders_of_withdrawn_lease(id, new, withdrawal)
                     .into_iter()
                     .map(with_time)
                     .collect(),

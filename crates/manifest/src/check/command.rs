@@ -2,11 +2,11 @@
 
 use holdfast_types::spec::CommandCheck;
 
-use super::CheckKeys;
+use super::CheckManifestKeys;
 use super::keys::key_group;
 
 key_group! {
-    struct CommandKeys {
+    struct CommandManifestKeys {
         /// command: the name of a [command](guides/other-checks.md#commands) in the agents' configuration. Default:
         /// required. Example check: `type: command, command: check_ldap, fail_on_warning: true`.
         #[key(Command)]
@@ -17,7 +17,7 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys) -> CommandCheck {
+pub(super) fn build(keys: CheckManifestKeys) -> CommandCheck {
     CommandCheck {
         command: keys.command.command.unwrap_or_default(),
         port: keys.common.port,
@@ -25,7 +25,7 @@ pub(super) fn build(keys: CheckKeys) -> CommandCheck {
     }
 }
 
-pub(super) fn export(check: &CommandCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &CommandCheck, keys: &mut CheckManifestKeys) {
     keys.command.command = Some(check.command.clone());
     keys.command.fail_on_warning = Some(check.fail_on_warning);
 }

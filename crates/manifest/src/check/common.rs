@@ -17,7 +17,7 @@ const RISE: u16 = 2;
 const FALL: u16 = 3;
 
 key_group! {
-    struct CommonKeys {
+    struct CommonManifestKeys {
         /// [What a failure does](guides/other-checks.md#combine-checks). Default: advisory for a domain check and with one of the
         /// next three keys, else required.
         #[key()]
@@ -74,7 +74,7 @@ pub(super) fn build(mut form: CheckForm, files: &dyn Resolver) -> Result<Check, 
         || keys.weight_percent.is_some()
         || keys.latency_factor.is_some()
         || form.r#type == Type::Domain;
-    let timing = Timing::from_keys(keys);
+    let timing = Timing::from_manifest_keys(keys);
     Ok(Check {
         effect: match keys.effect {
             Some(Effect::Shadow) => CheckEffect::Shadow,
@@ -96,7 +96,7 @@ pub(super) fn build(mut form: CheckForm, files: &dyn Resolver) -> Result<Check, 
     })
 }
 
-pub(super) fn export(check: &Check, keys: &mut CommonKeys) {
+pub(super) fn export(check: &Check, keys: &mut CommonManifestKeys) {
     keys.effect = match check.effect {
         CheckEffect::Required => None,
         CheckEffect::Advisory => Some(Effect::Advisory),
@@ -107,7 +107,9 @@ pub(super) fn export(check: &Check, keys: &mut CommonKeys) {
     keys.latency_factor = check.latency_factor;
     keys.address_family = Some(check.address_family).filter(|family| *family != CheckFamily::Any);
     // A heartbeat is not probed: its timing is shown only where it is not the default.
-    if !matches!(check.kind, CheckKind::Heartbeat(_)) || !ineffective_keys(check).is_empty() {
+    if !matches!(check.kind, CheckKind::Heartbeat(_))
+        || !ineffective_manifest_keys(check).is_empty()
+    {
         keys.interval = Some(Span(check.interval));
         keys.timeout = Some(Span(check.timeout));
         keys.rise = Some(check.rise);
@@ -152,7 +154,7 @@ struct Timing {
 }
 
 impl Timing {
-    fn from_keys(keys: &CommonKeys) -> Self {
+    fn from_manifest_keys(keys: &CommonManifestKeys) -> Self {
         let usual = Self::usual(keys.interval.map_or(INTERVAL, |span| span.0));
         Self {
             interval: usual.interval,
@@ -176,7 +178,7 @@ impl Timing {
 }
 
 /// The keys of a heartbeat check that differ from their defaults and have no effect: nobody probes its endpoint.
-pub fn ineffective_keys(check: &Check) -> Vec<&'static str> {
+pub fn ineffective_manifest_keys(check: &Check) -> Vec<&'static str> {
     let usual = Timing::usual(check.interval);
     let keys = [
         ("interval", check.interval != INTERVAL),
@@ -191,14 +193,14 @@ pub fn ineffective_keys(check: &Check) -> Vec<&'static str> {
 
 #[cfg(test)]
 mod tests {
-    use super::ineffective_keys;
+    use super::ineffective_manifest_keys;
     use crate::sample::{SERVICE, service};
 
     #[test]
     fn keys_that_a_heartbeat_check_does_not_use_are_found() {
         let idle = |check: &str| {
             let service = service(&SERVICE.replace("type: tcp", &format!("type: {check}")));
-            ineffective_keys(&service.checks[0])
+            ineffective_manifest_keys(&service.checks[0])
         };
         let beat = "heartbeat, ttl: 30s";
         assert_eq!(idle(beat), [""; 0]);

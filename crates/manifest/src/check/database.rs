@@ -2,12 +2,12 @@
 
 use holdfast_types::spec::{DatabaseCheck, DatabaseEngine, TlsOptions};
 
-use super::CheckKeys;
+use super::CheckManifestKeys;
 use super::keys::key_group;
 use crate::duration::Span;
 
 key_group! {
-    struct DatabaseKeys {
+    struct DatabaseManifestKeys {
         /// postgres, mysql, redis: the user of a [database check](guides/databases.md); optional only for redis. http,
         /// https: the user for basic authentication, which is stored as an `Authorization` header.
         #[key(Postgres, Mysql, Redis, Http, Https)]
@@ -25,16 +25,16 @@ key_group! {
 }
 
 pub(super) fn build(
-    keys: CheckKeys,
+    keys: CheckManifestKeys,
     tls: Option<TlsOptions>,
     engine: DatabaseEngine,
 ) -> DatabaseCheck {
-    let DatabaseKeys { user, password, database, max_lag } = keys.database;
+    let DatabaseManifestKeys { user, password, database, max_lag } = keys.database;
     let max_lag = max_lag.map(|span| span.0);
     DatabaseCheck { engine, port: keys.common.port, user, password, database, tls, max_lag }
 }
 
-pub(super) fn export(check: &DatabaseCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &DatabaseCheck, keys: &mut CheckManifestKeys) {
     keys.database.user.clone_from(&check.user);
     keys.database.password.clone_from(&check.password);
     keys.database.database.clone_from(&check.database);

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::expect::AssertionForm;
 use super::keys::key_group;
-use super::{CheckKeys, Problem};
+use super::{CheckManifestKeys, Problem};
 
 key_group! {
-    struct DnsKeys {
+    struct DnsManifestKeys {
         /// dns: the name to query; `"."` is the root. Default: required.
         #[key(Dns)]
         query: Option<DnsName>,
@@ -23,7 +23,7 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys) -> Result<DnsCheck, Problem> {
+pub(super) fn build(keys: CheckManifestKeys) -> Result<DnsCheck, Problem> {
     let expect = keys.tables.expect.unwrap_or_default();
     Ok(DnsCheck {
         port: keys.common.port,
@@ -36,7 +36,7 @@ pub(super) fn build(keys: CheckKeys) -> Result<DnsCheck, Problem> {
     })
 }
 
-pub(super) fn export(check: &DnsCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &DnsCheck, keys: &mut CheckManifestKeys) {
     keys.dns.query = Some(check.name.clone());
     keys.dns.record_type = Some(check.record_type.clone());
     keys.dns.transport = check.tcp.then_some(Transport::Tcp);

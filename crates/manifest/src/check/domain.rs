@@ -4,10 +4,10 @@ use holdfast_types::DnsName;
 use holdfast_types::spec::{DomainCheck, TlsOptions};
 
 use super::keys::key_group;
-use super::{CheckKeys, Problem};
+use super::{CheckManifestKeys, Problem};
 
 key_group! {
-    struct DomainKeys {
+    struct DomainManifestKeys {
         /// domain: the [registered domain](guides/other-checks.md#domain-expiration), or a host in it. Default:
         /// required. Example check: `type: domain, effect: advisory, domain: example.com, min_days_left: 60, rdap:
         /// "https://rdap.example.net/"`.
@@ -22,7 +22,10 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<DomainCheck, Problem> {
+pub(super) fn build(
+    keys: CheckManifestKeys,
+    tls: Option<TlsOptions>,
+) -> Result<DomainCheck, Problem> {
     Ok(DomainCheck {
         domain: keys.domain.domain.ok_or(("domain", "the domain is missing".to_owned()))?,
         min_days_left: keys.domain.min_days_left.unwrap_or(30),
@@ -31,7 +34,7 @@ pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<DomainCh
     })
 }
 
-pub(super) fn export(check: &DomainCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &DomainCheck, keys: &mut CheckManifestKeys) {
     keys.domain.domain = Some(check.domain.clone());
     keys.domain.min_days_left = Some(check.min_days_left);
     keys.domain.rdap.clone_from(&check.rdap);

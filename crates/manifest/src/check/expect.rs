@@ -3,7 +3,7 @@
 use holdfast_types::spec::Assertion;
 use serde::{Deserialize, Serialize};
 
-use super::keys::PresentKey;
+use super::keys::PresentManifestKey;
 use super::{HTTP_TYPES, Type};
 use crate::guards;
 use crate::text::{Bytes, Codes};
@@ -77,7 +77,7 @@ pub(super) struct Pointer {
 }
 
 impl Expect {
-    pub(super) fn present(&self) -> Vec<PresentKey> {
+    pub(super) fn present(&self) -> Vec<PresentManifestKey> {
         use Type::{Dns, Http, Https, Promql, Tcp, Udp};
         let keys: [(&str, bool, &[Type]); 9] = [
             ("expect.status", !self.status.is_empty(), HTTP_TYPES),
@@ -95,7 +95,7 @@ impl Expect {
             .collect()
     }
 
-    pub(super) fn has_several_body_keys(&self) -> bool {
+    pub(super) fn has_several_body_fields(&self) -> bool {
         let keys = [
             self.body_contains.is_some(),
             self.body_matches.is_some(),

@@ -10,12 +10,12 @@ use serde::{Deserialize, Serialize};
 use super::dialogue::{self, DialogueForm};
 use super::expect::{AssertionForm, Pointer};
 use super::keys::key_group;
-use super::{CheckKeys, Problem};
+use super::{CheckManifestKeys, Problem};
 use crate::duration::Span;
 use crate::text::{Bytes, Codes, Headers};
 
 key_group! {
-    struct HttpKeys {
+    struct HttpManifestKeys {
         /// http, https: the protocol version. Value: `"1.1"` or `"2"`. Default: `"1.1"`.
         #[key(Http, Https)]
         http_version: Option<Version>,
@@ -88,7 +88,10 @@ key_group! {
     }
 }
 
-pub(super) fn build(mut keys: CheckKeys, tls: Option<TlsOptions>) -> Result<HttpCheck, Problem> {
+pub(super) fn build(
+    mut keys: CheckManifestKeys,
+    tls: Option<TlsOptions>,
+) -> Result<HttpCheck, Problem> {
     let headers = take_headers(&mut keys)?;
     let http = keys.http;
     let expect = keys.tables.expect.unwrap_or_default();
@@ -139,7 +142,7 @@ pub(super) fn build(mut keys: CheckKeys, tls: Option<TlsOptions>) -> Result<Http
 }
 
 /// Returns the request headers, with `user` and `password` as one of them (RFC 7617).
-fn take_headers(keys: &mut CheckKeys) -> Result<Vec<(String, String)>, Problem> {
+fn take_headers(keys: &mut CheckManifestKeys) -> Result<Vec<(String, String)>, Problem> {
     let mut headers = take(&mut keys.http.headers.0);
     let has_own = headers.iter().any(|(name, _)| name.eq_ignore_ascii_case("authorization"));
     match (&keys.database.user, &keys.database.password) {
@@ -160,7 +163,7 @@ fn take_headers(keys: &mut CheckKeys) -> Result<Vec<(String, String)>, Problem> 
     Ok(headers)
 }
 
-pub(super) fn export(check: &HttpCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &HttpCheck, keys: &mut CheckManifestKeys) {
     let http = &mut keys.http;
     let expect = keys.tables.expect.get_or_insert_default();
     http.http_version = Some(match check.version {

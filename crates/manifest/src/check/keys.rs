@@ -10,21 +10,21 @@ use serde::de::{self, MapAccess, Visitor};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::{CheckForm, CheckKeys, Type};
+use super::{CheckForm, CheckManifestKeys, Type};
 use crate::guards;
 use crate::text::Headers;
 
 static NAMES: LazyLock<Vec<&str>> =
-    LazyLock::new(|| [vec!["name", "type"], CheckKeys::names()].concat());
+    LazyLock::new(|| [vec!["name", "type"], CheckManifestKeys::names()].concat());
 
 /// A key that has a value, and the check types that accept it. An empty list means all types.
-pub(super) type PresentKey = (&'static str, &'static [Type]);
+pub(super) type PresentManifestKey = (&'static str, &'static [Type]);
 
 /// Some of the keys of a check.
-pub(super) trait KeyGroup {
+pub(super) trait ManifestKeyGroup {
     fn names() -> Vec<&'static str>;
 
-    fn present(&self) -> Vec<PresentKey>;
+    fn present(&self) -> Vec<PresentManifestKey>;
 
     /// Reads the next value of `map` if `key` belongs to this group.
     fn read<'de, A: MapAccess<'de>>(&mut self, key: &str, map: &mut A) -> Result<(), A::Error>;
@@ -34,36 +34,36 @@ pub(super) trait KeyGroup {
 }
 
 /// The value of a key that may be left out.
-pub(super) trait Optional {
+pub(super) trait OptionalValue {
     fn is_present(&self) -> bool;
 }
 
-impl<T> Optional for Option<T> {
+impl<T> OptionalValue for Option<T> {
     fn is_present(&self) -> bool {
         self.is_some()
     }
 }
 
-impl<T> Optional for Vec<T> {
+impl<T> OptionalValue for Vec<T> {
     fn is_present(&self) -> bool {
         !self.is_empty()
     }
 }
 
-impl Optional for Headers {
+impl OptionalValue for Headers {
     fn is_present(&self) -> bool {
         !self.is_empty()
     }
 }
 
 /// Makes `apply` warn of a key that restricts something and is written without a value.
-pub(super) fn warn_if_null(key: &'static str, value: &impl Optional) {
+pub(super) fn warn_if_null(key: &'static str, value: &impl OptionalValue) {
     if !value.is_present() {
         guards::pass(key);
     }
 }
 
-/// Declares a [`KeyGroup`]. `#[key(Http, Tcp)]` lists the types that accept a key, and `#[key()]` means all.
+/// Declares a [`ManifestKeyGroup`]. `#[key(Http, Tcp)]` lists the types that accept a key, and `#[key()]` means all.
 /// `; warn_if_null` may follow the list.
 macro_rules! key_group {
     (struct $name:ident {$(
@@ -76,14 +76,14 @@ macro_rules! key_group {
             $($(#[doc = $doc])* pub(super) $key: $value,)+
         }
 
-        impl $crate::check::keys::KeyGroup for $name {
+        impl $crate::check::keys::ManifestKeyGroup for $name {
             fn names() -> Vec<&'static str> {
                 vec![$(stringify!($key)),+]
             }
 
-            fn present(&self) -> Vec<$crate::check::keys::PresentKey> {
+            fn present(&self) -> Vec<$crate::check::keys::PresentManifestKey> {
                 let mut keys = Vec::new();
-                $(if $crate::check::keys::Optional::is_present(&self.$key) {
+                $(if $crate::check::keys::OptionalValue::is_present(&self.$key) {
                     let types: &[$crate::check::Type] = &[$($crate::check::Type::$check_type),*];
                     keys.push((stringify!($key), types));
                 })+
@@ -99,7 +99,7 @@ macro_rules! key_group {
             }
 
             fn write<S: serde::ser::SerializeStruct>(&self, fields: &mut S) -> Result<(), S::Error> {
-                $(if $crate::check::keys::Optional::is_present(&self.$key) {
+                $(if $crate::check::keys::OptionalValue::is_present(&self.$key) {
                     fields.serialize_field(stringify!($key), &self.$key)?;
                 })+
                 Ok(())
@@ -109,7 +109,7 @@ macro_rules! key_group {
 }
 pub(super) use key_group;
 
-/// Declares a [`KeyGroup`] that consists of others.
+/// Declares a [`ManifestKeyGroup`] that consists of others.
 macro_rules! key_groups {
     (struct $name:ident { $($field:ident: $group:ty,)+ }) => {
         #[derive(Debug, Clone, Default)]
@@ -117,12 +117,12 @@ macro_rules! key_groups {
             $($field: $group,)+
         }
 
-        impl $crate::check::keys::KeyGroup for $name {
+        impl $crate::check::keys::ManifestKeyGroup for $name {
             fn names() -> Vec<&'static str> {
                 [$(<$group>::names()),+].concat()
             }
 
-            fn present(&self) -> Vec<$crate::check::keys::PresentKey> {
+            fn present(&self) -> Vec<$crate::check::keys::PresentManifestKey> {
                 [$(self.$field.present()),+].concat()
             }
 
@@ -174,7 +174,7 @@ impl<'de> Visitor<'de> for CheckFormVisitor {
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<CheckForm, A::Error> {
         let mut name = None;
         let mut r#type = None;
-        let mut keys = CheckKeys::default();
+        let mut keys = CheckManifestKeys::default();
         let mut seen = Vec::new();
         while let Some(key) = map.next_key_seed(KnownKeyVisitor)? {
             if seen.contains(&key) {

@@ -2,13 +2,13 @@
 
 use holdfast_types::spec::{PromqlCheck, TlsOptions};
 
-use super::CheckKeys;
+use super::CheckManifestKeys;
 use super::expect::AssertionForm;
 use super::keys::key_group;
 use crate::text::Headers;
 
 key_group! {
-    struct PromqlKeys {
+    struct PromqlManifestKeys {
         /// promql: the base URLs of [Prometheus](guides/other-checks.md#promql). Default: required. Example check:
         /// `type: promql, effect: advisory, servers: ["http://prometheus.example.com:9090"], expr: "error_ratio",
         /// expect: {assertions: ["value < 0.05"]}`.
@@ -20,7 +20,7 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> PromqlCheck {
+pub(super) fn build(keys: CheckManifestKeys, tls: Option<TlsOptions>) -> PromqlCheck {
     let expect = keys.tables.expect.unwrap_or_default();
     PromqlCheck {
         servers: keys.promql.servers,
@@ -31,7 +31,7 @@ pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> PromqlCheck {
     }
 }
 
-pub(super) fn export(check: &PromqlCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &PromqlCheck, keys: &mut CheckManifestKeys) {
     keys.promql.servers.clone_from(&check.servers);
     keys.promql.expr = Some(check.expr.clone());
     keys.http.headers = Headers(check.headers.clone());

@@ -5,7 +5,7 @@ use super::keys::key_group;
 use super::tls::TlsForm;
 
 key_group! {
-    struct TableKeys {
+    struct NestedManifestKeys {
         #[key(; warn_if_null)]
         expect: Option<Expect>,
         #[key(Https, Grpc, Tls, Postgres, Mysql, Redis, Tcp, Promql, Domain)]

@@ -4,11 +4,11 @@ use holdfast_types::spec::{DialogueAction, TcpCheck, TlsOptions};
 
 use super::keys::key_group;
 use super::tls::default_options;
-use super::{CheckKeys, Problem, dialogue};
+use super::{CheckManifestKeys, Problem, dialogue};
 use crate::text::Bytes;
 
 key_group! {
-    struct TcpKeys {
+    struct TcpManifestKeys {
         /// tcp, udp: the bytes that the probe sends. Write line endings in double quotes: `"PING\r\n"`. Default:
         /// nothing.
         #[key(Tcp, Udp)]
@@ -16,7 +16,7 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<TcpCheck, Problem> {
+pub(super) fn build(keys: CheckManifestKeys, tls: Option<TlsOptions>) -> Result<TcpCheck, Problem> {
     let dialogue = dialogue::build(keys.http.dialogue)?;
     let upgrades = dialogue.iter().any(|step| step.action == DialogueAction::StartTls);
     Ok(TcpCheck {
@@ -30,7 +30,7 @@ pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> Result<TcpCheck
     })
 }
 
-pub(super) fn export(check: &TcpCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &TcpCheck, keys: &mut CheckManifestKeys) {
     keys.tcp.send = Bytes::from_non_empty(&check.send);
     keys.tables.expect.get_or_insert_default().received = Bytes::from_non_empty(&check.expect);
     keys.http.dialogue = check.dialogue.iter().map(Into::into).collect();

@@ -6,8 +6,8 @@ use holdfast_types::spec::Check;
 use holdfast_types::stored::needed_for;
 use holdfast_wire::Convert as _;
 
-use super::CheckKeys;
-use super::keys::KeyGroup as _;
+use super::CheckManifestKeys;
+use super::keys::ManifestKeyGroup as _;
 use crate::sample::{SERVICE, service};
 use crate::{Format, Manifest, NoFiles, parse, to_json};
 
@@ -21,7 +21,7 @@ fn refusal(keys: &str) -> String {
 
 #[test]
 fn no_key_is_declared_twice() {
-    let names = CheckKeys::names();
+    let names = CheckManifestKeys::names();
     assert_eq!(names.iter().collect::<BTreeSet<_>>().len(), names.len());
 }
 

@@ -5,7 +5,7 @@ use holdfast_types::pem;
 use holdfast_types::spec::{TlsCheck, TlsOptions};
 use serde::{Deserialize, Serialize};
 
-use super::{CheckKeys, Problem};
+use super::{CheckManifestKeys, Problem};
 use crate::{MAX_FILE_BYTES, Resolver, guards};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,7 @@ pub(super) struct TlsForm {
     leaf_only: Option<bool>,
 }
 
-pub(super) fn build(keys: CheckKeys, tls: Option<TlsOptions>) -> TlsCheck {
+pub(super) fn build(keys: CheckManifestKeys, tls: Option<TlsOptions>) -> TlsCheck {
     TlsCheck { port: keys.common.port, options: tls.unwrap_or_else(default_options) }
 }
 

@@ -4,13 +4,13 @@ use std::mem::take;
 
 use holdfast_types::spec::{CheckKind, Extraction, TransactionCheck, TransactionStep};
 
-use super::keys::{KeyGroup as _, key_group};
-use super::{CheckForm, CheckKeys, Problem};
+use super::keys::{ManifestKeyGroup as _, key_group};
+use super::{CheckForm, CheckManifestKeys, Problem};
 use crate::Resolver;
 use crate::text::Headers;
 
 key_group! {
-    struct TransactionKeys {
+    struct TransactionManifestKeys {
         /// transaction: [the requests](guides/http-checks.md#check-a-transaction), each written like an http or https check without timing
         /// keys. Value: list of steps. Default: required. Example check: `type: transaction, secrets: {key: example},
         /// steps: [{name: create, type: https, method: POST, path: /carts, headers: {X-Key: "{{key}}"}, extract: {id:
@@ -29,7 +29,10 @@ key_group! {
     }
 }
 
-pub(super) fn build(keys: CheckKeys, files: &dyn Resolver) -> Result<TransactionCheck, Problem> {
+pub(super) fn build(
+    keys: CheckManifestKeys,
+    files: &dyn Resolver,
+) -> Result<TransactionCheck, Problem> {
     Ok(TransactionCheck {
         secrets: keys.transaction.secrets.0,
         steps: build_steps("steps", keys.transaction.steps, files)?,
@@ -37,7 +40,7 @@ pub(super) fn build(keys: CheckKeys, files: &dyn Resolver) -> Result<Transaction
     })
 }
 
-pub(super) fn export(check: &TransactionCheck, keys: &mut CheckKeys) {
+pub(super) fn export(check: &TransactionCheck, keys: &mut CheckManifestKeys) {
     keys.transaction.secrets = Headers(check.secrets.clone());
     keys.transaction.steps = check.steps.iter().map(export_step).collect();
     keys.transaction.cleanup = check.cleanup.iter().map(export_step).collect();

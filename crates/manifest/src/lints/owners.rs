@@ -4,7 +4,7 @@ use holdfast_types::Timestamp;
 use holdfast_types::spec::{Service, ServiceOwner, Tier};
 
 /// The keys of its owner that a service of tier 0 lacks; others may do without them.
-pub fn missing_owner_keys(service: &Service) -> Vec<&'static str> {
+pub fn missing_owner_fields(service: &Service) -> Vec<&'static str> {
     let ServiceOwner { team, runbook, .. } = &service.context.owner;
     let keys = [("owner.team", team), ("owner.runbook", runbook)];
     let is_needed = service.dns.tier.map(Tier::number) == Some(0);

@@ -10,9 +10,9 @@ use serde::de::{
 pub(super) const MAX_KEYS: usize = 1000;
 
 /// Like [`IgnoredAny`], with a limit on keys.
-pub(super) struct KeyLimitCheck;
+pub(super) struct MappingSizeCheck;
 
-impl<'de> Deserialize<'de> for KeyLimitCheck {
+impl<'de> Deserialize<'de> for MappingSizeCheck {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         deserializer.deserialize_ignored_any(Self)
     }
@@ -26,7 +26,7 @@ macro_rules! skip {
     )*};
 }
 
-impl<'de> Visitor<'de> for KeyLimitCheck {
+impl<'de> Visitor<'de> for MappingSizeCheck {
     type Value = Self;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

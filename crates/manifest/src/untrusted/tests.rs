@@ -97,7 +97,7 @@ fn aliases_are_limited_across_documents() {
 #[test]
 fn the_next_step_for_a_variable_names_the_field_of_the_request() {
     let text = SERVICE.replace("type: tcp", "type: '${A}'");
-    assert!(errors(&text)[0].next_step_for_api().contains("field `variables`"));
+    assert!(errors(&text)[0].advice_for_api_client().contains("field `variables`"));
 }
 
 #[test]

@@ -89,7 +89,7 @@ pub(super) fn refusal(
         "AccessDenied" if UNTIMELY.iter().any(|words| message.contains(words)) => {
             Some((Lasting, CLOCK_ADVICE))
         }
-        _ => classify_specific_error(answer.status, code),
+        _ => classify_known_error(answer.status, code),
     };
     let is_denied =
         peer == Peer::Bucket && specific.is_none() && matches!(answer.status, 401 | 403);
@@ -113,7 +113,7 @@ pub(super) fn refusal(
 }
 
 /// Returns the kind and the next step of a response that identifies its cause.
-fn classify_specific_error(status: u16, code: &str) -> Option<(StoreFailureKind, &'static str)> {
+fn classify_known_error(status: u16, code: &str) -> Option<(StoreFailureKind, &'static str)> {
     Some(match (status, code) {
         (_, "NoSuchKey") => (Absent, "the file does not exist"),
         (_, "NoSuchBucket") => (Lasting, "create the bucket, or correct its name"),

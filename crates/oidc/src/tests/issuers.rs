@@ -34,7 +34,7 @@ async fn a_token_counts_only_for_the_issuer_that_signed_it() {
     ] {
         assert_eq!(issuers.verify(&token).ok().and_then(|(issuer, _)| issuer.name()), expected);
     }
-    assert_eq!(Challenge::parse_all(&issuers.challenge()).len(), 2);
+    assert_eq!(Challenge::parse_all(&issuers.www_authenticate_header()).len(), 2);
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use super::{Class, GoPattern, Item, OPERATORS, Range, Token};
+use super::{CharClass, CharRange, GoPattern, Item, OPERATORS, Token};
 
 impl GoPattern<'_> {
     /// Returns the pattern in the syntax of checks, on one line. Groups keep their numbers.
@@ -62,7 +62,7 @@ fn matches_all_beyond_ascii(token: &Token<'_>) -> bool {
     has_all != class.is_negated
 }
 
-fn bracket_expression(class: &Class<'_>) -> String {
+fn bracket_expression(class: &CharClass<'_>) -> String {
     let items: String = class.items.iter().copied().map(format_class_item).collect();
     match class.items[..] {
         _ if class.is_negated => format!("[^{items}]"),
@@ -83,7 +83,7 @@ fn format_class_item(item: Item<'_>) -> String {
     }
 }
 
-fn format_range((first, last): Range) -> String {
+fn format_range((first, last): CharRange) -> String {
     let end = |literal| escape_literal(literal, r"\[]^-&~");
     if first == last { end(first) } else { format!("{}-{}", end(first), end(last)) }
 }

@@ -5,7 +5,7 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use super::{Class, Flags, GoPattern, Item, OPERATORS, Range, Token};
+use super::{CharClass, CharRange, Flags, GoPattern, Item, OPERATORS, Token};
 
 /// Characters that need a backslash inside a class.
 const CLASS_OPERATORS: &str = r"\[]^-";
@@ -62,8 +62,9 @@ fn allows_ignore_case_prefix(token: &Token<'_>, flags: Flags) -> bool {
     }
 }
 
-fn write_class(out: &mut String, class: &Class<'_>, folds: bool) -> Option<()> {
-    let cased = |ranges: &[Range]| if folds { add_case_variants(ranges) } else { ranges.to_vec() };
+fn write_class(out: &mut String, class: &CharClass<'_>, folds: bool) -> Option<()> {
+    let cased =
+        |ranges: &[CharRange]| if folds { add_case_variants(ranges) } else { ranges.to_vec() };
     match class.items[..] {
         [Item::Ascii { letter: Some(letter), .. }] if !class.is_negated => {
             out.extend(['\\', letter]);
@@ -71,7 +72,7 @@ fn write_class(out: &mut String, class: &Class<'_>, folds: bool) -> Option<()> {
         }
         [Item::Ascii { ranges, is_negated: true, letter: None }] => {
             let items = ranges.iter().copied().map(Item::Range).collect();
-            return write_class(out, &Class { is_negated: !class.is_negated, items }, folds);
+            return write_class(out, &CharClass { is_negated: !class.is_negated, items }, folds);
         }
         _ => out.push_str(if class.is_negated { "[^" } else { "[" }),
     }
@@ -92,7 +93,7 @@ fn write_class(out: &mut String, class: &Class<'_>, folds: bool) -> Option<()> {
     Some(())
 }
 
-fn write_range(out: &mut String, (first, last): Range) {
+fn write_range(out: &mut String, (first, last): CharRange) {
     // A range cannot end with an escape, so such characters are written singly.
     for end in (first..=last).rev() {
         if end > first && !CLASS_OPERATORS.contains(end) && !"\t\n\r".contains(end) {
@@ -112,25 +113,25 @@ fn write_char(out: &mut String, literal: char, operators: &str) {
     }
 }
 
-fn ranges_contain(ranges: &[Range], wanted: char) -> bool {
+fn ranges_contain(ranges: &[CharRange], wanted: char) -> bool {
     ranges.iter().any(|(first, last)| (*first..=*last).contains(&wanted))
 }
 
 /// Joins consecutive characters into ranges.
-fn to_ranges(characters: &[char]) -> Vec<Range> {
+fn to_ranges(characters: &[char]) -> Vec<CharRange> {
     let runs = characters.chunk_by(|one, next| u32::from(*one) + 1 == u32::from(*next));
     runs.map(|run| (run[0], run[run.len() - 1])).collect()
 }
 
 /// Returns all characters outside these ASCII ranges.
-fn complement(ranges: &[Range]) -> Vec<Range> {
+fn complement(ranges: &[CharRange]) -> Vec<CharRange> {
     let others: Vec<char> = ('\0'..='\x7f').filter(|one| !ranges_contain(ranges, *one)).collect();
     let mut all = to_ranges(&others);
     all.push(('\u{80}', char::MAX));
     all
 }
 
-fn add_case_variants(ranges: &[Range]) -> Vec<Range> {
+fn add_case_variants(ranges: &[CharRange]) -> Vec<CharRange> {
     let members = ranges.iter().flat_map(|(first, last)| (*first..=*last).take(MAX_FOLDED));
     let others: Vec<char> =
         members.filter_map(other_case).filter(|one| !ranges_contain(ranges, *one)).collect();

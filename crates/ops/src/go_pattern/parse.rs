@@ -2,17 +2,17 @@
 
 use alloc::vec::Vec;
 
-use super::{Class, Flags, GoPattern, GoPatternError as Error, Item, Range, Token};
+use super::{CharClass, CharRange, Flags, GoPattern, GoPatternError as Error, Item, Token};
 
 /// Highest count of a repetition.
 const MAX_COUNT: u32 = 1000;
-const DIGIT: &[Range] = &[('0', '9')];
-const WORD: &[Range] = &[('0', '9'), ('A', 'Z'), ('_', '_'), ('a', 'z')];
+const DIGIT: &[CharRange] = &[('0', '9')];
+const WORD: &[CharRange] = &[('0', '9'), ('A', 'Z'), ('_', '_'), ('a', 'z')];
 /// Unlike `[:space:]`, `\s` excludes the vertical tab.
-const SPACE: &[Range] = &[('\t', '\n'), ('\x0c', '\r'), (' ', ' ')];
+const SPACE: &[CharRange] = &[('\t', '\n'), ('\x0c', '\r'), (' ', ' ')];
 
-fn posix_class(name: &str) -> Option<&'static [Range]> {
-    let ranges: &'static [Range] = match name {
+fn posix_class(name: &str) -> Option<&'static [CharRange]> {
+    let ranges: &'static [CharRange] = match name {
         "alnum" => &[('0', '9'), ('A', 'Z'), ('a', 'z')],
         "alpha" => &[('A', 'Z'), ('a', 'z')],
         "ascii" => &[('\0', '\x7f')],
@@ -113,7 +113,7 @@ impl<'a> Parser<'a> {
             return Ok(Token::Boundary(letter));
         }
         if let Some(item) = self.parse_escaped_class()? {
-            return Ok(Token::Class(Class { is_negated: false, items: Vec::from([item]) }));
+            return Ok(Token::Class(CharClass { is_negated: false, items: Vec::from([item]) }));
         }
         Ok(match self.next_char().ok_or(Error::Escape)? {
             '\\' => Token::Literal(self.parse_escaped_char().ok_or(Error::Escape)?),
@@ -177,13 +177,13 @@ impl<'a> Parser<'a> {
     }
 
     /// Reads what follows an opening bracket.
-    fn parse_class(&mut self) -> Result<Class<'a>, Error> {
+    fn parse_class(&mut self) -> Result<CharClass<'a>, Error> {
         let is_negated = self.skip("^");
         let mut items = Vec::new();
         while items.is_empty() || !self.skip("]") {
             items.push(self.parse_class_item()?);
         }
-        Ok(Class { is_negated, items })
+        Ok(CharClass { is_negated, items })
     }
 
     fn parse_class_item(&mut self) -> Result<Item<'a>, Error> {

@@ -108,7 +108,7 @@ fn from_outside(key: &AlertKey, name: &str, report: &OutsideReport, next_step: S
 
 /// Says what a service has left that has lost its redundancy.
 fn what_is_left(view: &View, key: &AlertKey, service: &str) -> String {
-    if let Some((name, why)) = writer_of(view, key).and_then(|it| it.failing_guards().next()) {
+    if let Some((name, why)) = writer_of(view, key).and_then(|it| it.guard_hook_errors().next()) {
         return format!("the switchover hook of {service} does not work on {name}: {why}");
     }
     if let Some((name, why)) = writer_of(view, key).and_then(Writer::failed_rejoin) {

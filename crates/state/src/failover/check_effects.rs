@@ -54,7 +54,7 @@ impl ServiceState {
             endpoint.checks.iter().filter(|(name, check)| {
                 let ratio = (*name, check.failure_percent);
                 combine::degrades(&self.spec, (name, check.verdict), endpoint.verdict)
-                    || combine::is_intermittent(&self.spec, ratio, endpoint.verdict)
+                    || combine::is_check_failing_intermittently(&self.spec, ratio, endpoint.verdict)
                         && !endpoint.expected_down
                         && (ejects || check.failure_percent >= ALERT_PERCENT)
             })

@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 
 use holdfast_failover::combine;
 use holdfast_failover::intent::Intent;
-use holdfast_failover::pipeline::{self, EndpointHealth, Inputs, Limits, Previous};
+use holdfast_failover::pipeline::{
+    self, AutomationLimits, EndpointHealth, Inputs, PreviousDecision,
+};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Admission, Decision, Families};
 use holdfast_types::id::{EndpointName, PoolName, ServiceId};
@@ -24,7 +26,7 @@ pub(super) struct DecisionContext<'a> {
     /// `true` if an operator has approved the held move.
     pub(super) is_approved: bool,
     /// The limits before that approval.
-    pub(super) limits: Limits<'static>,
+    pub(super) limits: AutomationLimits<'static>,
 }
 
 /// A decision, with what it was made from.
@@ -68,7 +70,7 @@ impl State {
                 health: &health,
                 overrides: &records,
                 capacities: &service.guidance.capacities,
-                previous: Previous {
+                previous: PreviousDecision {
                     memory: &service.automatic,
                     answer: &service.selection,
                     overrides: &service.guidance.intents,
@@ -123,8 +125,11 @@ impl ServiceState {
     }
 
     /// The approval of one address family's move leaves the other family held.
-    pub(super) fn limits_after_approved_move(&self, occasion: &DecisionContext<'_>) -> Limits<'_> {
-        let mut limits: Limits<'_> = occasion.limits;
+    pub(super) fn limits_after_approved_move(
+        &self,
+        occasion: &DecisionContext<'_>,
+    ) -> AutomationLimits<'_> {
+        let mut limits: AutomationLimits<'_> = occasion.limits;
         if occasion.is_approved {
             limits.approved =
                 self.blocked.as_ref().and_then(|it| self.selection.approval(&it.wanted));

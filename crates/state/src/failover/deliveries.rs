@@ -84,10 +84,10 @@ impl State {
         if delivery.digest != digest {
             delivery.digest = digest;
             delivery.decided_index = self.data.index;
-            delivery.start_lag(now);
+            delivery.get_or_start_lag(now);
         }
-        if delivery.due().is_some_and(|due| due <= now) {
-            delivery.start_lag(now).overdue = true;
+        if delivery.overdue_time().is_some_and(|due| due <= now) {
+            delivery.get_or_start_lag(now).overdue = true;
         }
         delivery
     }

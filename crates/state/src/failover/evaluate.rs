@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use holdfast_failover::decision::{Basis, BlockReason, Cause, Selection};
 use holdfast_failover::intent::Intent;
 use holdfast_failover::observation::ObserverState;
-use holdfast_failover::pipeline::Limits;
+use holdfast_failover::pipeline::AutomationLimits;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Blocked, Decision};
 use holdfast_types::id::{EndpointName, Epoch, ServiceId};
@@ -76,7 +76,7 @@ impl State {
         let (covered, recheck) = self.evaluate_maintenance_and_drills(work, id);
         let Some(service) = self.data.services.get(id) else { return };
         let leader = self.leader_of_moves(id);
-        let limits = Limits {
+        let limits = AutomationLimits {
             warm_up_until: self.data.warm_up_until,
             budget_full_until,
             removals: self.removal_room(id),

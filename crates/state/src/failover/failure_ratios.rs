@@ -7,7 +7,7 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::EndpointHealth;
-use holdfast_failover::ejection::{self, Candidate};
+use holdfast_failover::ejection::{self, EjectionCandidate};
 use holdfast_failover::intent::{Intent, Precedence};
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
@@ -125,7 +125,7 @@ impl ServiceState {
             }
             let state = self.endpoints.get(&endpoint.name)?;
             let failure_percent = state.failure_percent(&self.spec);
-            Some(Candidate {
+            Some(EjectionCandidate {
                 pool,
                 name: &endpoint.name,
                 families: AddressFamily::ALL.map(|it| self.hosts.has(&endpoint.address, it)),

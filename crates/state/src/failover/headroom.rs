@@ -45,7 +45,7 @@ impl ServiceState {
         let pool = self.pool_using_headroom_reports(name)?;
         let served = &self.selection.served;
         let is_idle = served.iter().all(|it| it.pool != *name);
-        let served_names = self.selection.served_names();
+        let served_names = self.selection.served_endpoint_names();
         let contribution = |endpoint: &Endpoint| {
             let counts = is_idle || served_names.contains(&endpoint.name);
             if counts { self.capacity_percent(&endpoint.name) } else { 0 }

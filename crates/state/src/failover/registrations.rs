@@ -413,7 +413,7 @@ impl State {
     fn abandoned(&self, id: &ServiceId) -> Vec<EndpointName> {
         let service = self.data.services.get(id).filter(|it| !it.leased.is_empty());
         let Some(service) = service else { return Vec::new() };
-        let served = LazyCell::new(|| service.selection.served_names());
+        let served = LazyCell::new(|| service.selection.served_endpoint_names());
         let is_abandoned = |name: &&EndpointName| {
             service.endpoints.get(*name).is_some_and(|one| one.verdict == Verdict::Down)
                 && service.leased.contains_key(*name)

@@ -236,7 +236,7 @@ pub(crate) fn of_service<'a>(
     }
     if service.has_only_lagging_standbys()
         || service.writer.as_ref().is_some_and(|it| it.failed_rejoin().is_some())
-        || service.writer.as_ref().is_some_and(|it| it.failing_guards().next().is_some())
+        || service.writer.as_ref().is_some_and(|it| it.guard_hook_errors().next().is_some())
     {
         about.holds(AlertFamily::RedundancyLost, "", &[]);
     }

@@ -33,6 +33,6 @@ impl ChangeValidator for WebhookValidator {
         };
         let courier = self.courier.on_behalf_of("hook", name.as_str());
         let id = Uuid::new_v4().to_string();
-        courier.request_validation(&hook, &self.cluster, id, change, self.clock.now()).await
+        courier.call_validation_webhook(&hook, &self.cluster, id, change, self.clock.now()).await
     }
 }

@@ -362,7 +362,7 @@ impl Lane {
 
     /// Has proxies and pollers get the decisions as current until they are [`STALE`].
     pub(super) fn mark_decisions_current(&self) {
-        self.publisher.confirm_decisions(STALE.saturating_sub(self.age().unwrap_or(STALE)));
+        self.publisher.mark_decisions_fresh(STALE.saturating_sub(self.age().unwrap_or(STALE)));
     }
 
     /// Says that the answers may be old, if that is so.

@@ -150,7 +150,7 @@ fn error_with_location(error: &ManifestError) -> pb::ManifestError {
         code: Code::InvalidArgument.into(),
         reason: "INVALID_MANIFEST".to_owned(),
         message: error.to_string(),
-        next_step: error.next_step_for_api(),
+        next_step: error.advice_for_api_client(),
         field,
         document,
         line: u32::try_from(line).unwrap_or(u32::MAX),

@@ -24,7 +24,7 @@ pub(crate) enum Outgoing {
 impl Outgoing {
     /// The whole zone. Offline overrides are never sent under a serial of the group.
     pub(crate) fn whole(published: &Published, zone: &ZoneAnswers) -> Self {
-        let is_offline = published.has_offline_serial(&zone.zone.name);
+        let is_offline = published.has_agent_local_serial(&zone.zone.name);
         let answers = if is_offline { published.answers() } else { published.agreed() };
         Self::Whole { soa: soa_of(zone), walk: ZoneWalk::new(Arc::clone(answers), zone) }
     }
@@ -40,7 +40,7 @@ impl Outgoing {
             return Self::soa(zone);
         }
         let (answers, apex): (_, &DnsName) = (published.agreed(), &zone.zone.name);
-        if published.has_offline_serial(apex) {
+        if published.has_agent_local_serial(apex) {
             return Self::whole(published, zone);
         }
         let history = published.history();

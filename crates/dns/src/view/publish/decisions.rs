@@ -212,8 +212,8 @@ mod tests {
         let (publisher, source) = channel();
         let (region, _) = publisher.lane(GroupId(2));
         assert_eq!(source.stale_groups(), [GroupId::GLOBAL, GroupId(2)]);
-        publisher.confirm_decisions(Duration::from_secs(5));
-        region.confirm_decisions(Duration::from_secs(30));
+        publisher.mark_decisions_fresh(Duration::from_secs(5));
+        region.mark_decisions_fresh(Duration::from_secs(30));
         assert!(source.stale_groups().is_empty());
         tokio::time::advance(Duration::from_secs(5)).await;
         assert_eq!(source.stale_groups(), [GroupId::GLOBAL]);

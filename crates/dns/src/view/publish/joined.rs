@@ -148,7 +148,7 @@ impl Joined {
         }
     }
 
-    pub(super) fn delegates(&self, name: &[u8]) -> bool {
+    pub(super) fn is_name_delegated(&self, name: &[u8]) -> bool {
         !self.delegated.routes.is_empty() && self.delegated.find(name).is_some()
     }
 

@@ -175,7 +175,7 @@ impl Lanes {
 
 impl Publisher {
     /// Keeps the lane's group out of [`AnswersSource::stale_groups`] for this long.
-    pub fn confirm_decisions(&self, lasting: Duration) {
+    pub fn mark_decisions_fresh(&self, lasting: Duration) {
         self.shared.decisions_freshness.extend(lasting);
     }
 

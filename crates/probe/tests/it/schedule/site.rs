@@ -87,7 +87,8 @@ impl Site {
         let demand = ProbeDemand::of(self.config, self.services.iter());
         let probes = demand.with_open_file_limit(self.open_files).delay(&self.services[0]);
         let outage = SiteOutage { probes, takeover: Duration::ZERO };
-        let recovery = outage.predict(&self.services[0], Duration::ZERO, GroupTimes::default());
+        let recovery =
+            outage.predict_recovery(&self.services[0], Duration::ZERO, GroupTimes::default());
         (recovery.total().worst, probes.limit)
     }
 }

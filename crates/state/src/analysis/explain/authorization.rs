@@ -65,7 +65,7 @@ fn switchover(status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
         let why: String = failed.flat_map(|retry| [": ", &retry.problem]).collect();
         ("behind", format!("{name} has not rejoined, so it cannot take over{why}"))
     });
-    let guards = writer.failing_guards().map(|(name, why)| {
+    let guards = writer.guard_hook_errors().map(|(name, why)| {
         ("guard_hook", format!("the switchover hook does not work on {name}: {why}"))
     });
     outage
@@ -91,7 +91,7 @@ fn switchover_advice(
     let is = |name: &EndpointName, verdict: Verdict| {
         status.endpoints.iter().any(|it| it.endpoint == *name && it.verdict == verdict)
     };
-    if writer.guard_problem(to).is_some() {
+    if writer.guard_hook_error(to).is_some() {
         return format!("it will be retried; repair the guard of {to} or its hook");
     }
     if !is(to, Verdict::Up) {

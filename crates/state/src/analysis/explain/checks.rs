@@ -87,7 +87,11 @@ fn intermittent_failure_reason<'a>(
     check: &'a Check,
 ) -> Option<FailingCheck<'a>> {
     let failing = states_of(status, check).filter(|(endpoint, one)| {
-        combine::is_intermittent(&status.spec, (&one.check, one.failure_percent), endpoint.verdict)
+        combine::is_check_failing_intermittently(
+            &status.spec,
+            (&one.check, one.failure_percent),
+            endpoint.verdict,
+        )
     });
     let percent = failing.clone().map(|(_, one)| one.failure_percent).max()?;
     let ejected = failing.clone().filter(|(it, _)| it.ejected).map(|(it, _)| &it.endpoint);

@@ -31,7 +31,7 @@ pub fn predicted_outage_recovery(
     outage: SiteOutage,
     now: Timestamp,
 ) -> Reason {
-    let mut recovery = outage.predict(&status.spec, status.longest_ttl(now), group);
+    let mut recovery = outage.predict_recovery(&status.spec, status.longest_ttl(now), group);
     let served = status
         .spec
         .pools

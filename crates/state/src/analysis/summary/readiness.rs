@@ -160,7 +160,7 @@ impl<'a> ClusterFacts<'a> {
             limit.map(FailoverObstacle::ClusterLimit),
         ];
         let providers = status.deliveries.iter().filter_map(|delivery| {
-            let why = delivery.failover_obstacle(&self.view.failing_providers)?;
+            let why = delivery.failover_blocked_reason(&self.view.failing_providers)?;
             Some(FailoverObstacle::DnsProvider(delivery.provider.clone(), why.into()))
         });
         obstacles.into_iter().flatten().chain(providers).collect()
@@ -280,7 +280,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
 
     fn has_failing_guard(&self, pool: &Pool) -> bool {
         let Some(writer) = &self.status.writer else { return false };
-        pool.endpoints.iter().any(|endpoint| writer.guard_problem(&endpoint.name).is_some())
+        pool.endpoints.iter().any(|endpoint| writer.guard_hook_error(&endpoint.name).is_some())
     }
 
     fn lacks_headroom(&self, pool: &Pool) -> bool {

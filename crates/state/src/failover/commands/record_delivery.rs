@@ -81,7 +81,7 @@ fn apply_report(
     if !is_current {
         // The records have changed again, but a provider that keeps up must not become overdue.
         delivery.lag = None;
-        delivery.start_lag(now);
+        delivery.get_or_start_lag(now);
         if !has_epoch {
             delivery.ttl = delivery.ttl.max(report.ttl).max(report.replaced_ttl);
         }
@@ -90,10 +90,10 @@ fn apply_report(
     delivery.obstacle = report.truncated_error_text().map(Into::into);
     match &report.lag {
         Some(DeliveryProblem { cause, detail }) => {
-            let lag = delivery.start_lag(now);
+            let lag = delivery.get_or_start_lag(now);
             lag.problem = Some(DeliveryProblem::new(*cause, detail));
             lag.is_empty = report.is_empty.unwrap_or(lag.is_empty);
-            if let Some(found) = report.stored_addresses() {
+            if let Some(found) = report.addresses_to_store() {
                 lag.found = found.to_vec();
             }
         }

@@ -156,8 +156,10 @@ impl WriterReconciler<'_, '_> {
     fn diagnose_symptom(&mut self, symptom: Symptom) -> Diagnosis {
         let known = self.writer.diagnosis.map(|known| known.with_symptom(symptom, self.at));
         let known = known.unwrap_or(Diagnosis::new(symptom, self.at));
-        let held_until =
-            self.writer.last_failover_for_symptom(symptom).map(|last| last.hold_end_time(&known));
+        let held_until = self
+            .writer
+            .last_failover_for_symptom(symptom)
+            .map(|last| last.backoff_end_time(&known));
         let held_until = held_until.filter(|_| self.writer.state == WriterState::Writable);
         if symptom == Symptom::AwaitsStandby {
             self.waits_until(known.detach_start_time() + DETACH_WITHIN);

@@ -138,7 +138,7 @@ fn event_of(
     }
     let ([from, to], family) = if let Some([Some(old), Some(new)]) = from.pool_move(to) {
         ([old.to_string(), new.to_string()], from.approval(to).and_then(|it| it.family))
-    } else if !from.served_names().is_disjoint(&to.served_names()) {
+    } else if !from.served_endpoint_names().is_disjoint(&to.served_endpoint_names()) {
         return None;
     } else {
         let ends = [from.served.first()?, to.served.first()?];

@@ -55,7 +55,7 @@ impl PlanCheck {
 /// Finds the DNS providers that would not accept a move.
 fn check_dns_providers(check: &mut PlanCheck, data: &Snapshot, moves: &[Move<'_>]) {
     for delivery in moves.iter().flat_map(|one| &one.service.deliveries) {
-        if let Some(why) = delivery.failover_obstacle(&data.failing_providers) {
+        if let Some(why) = delivery.failover_blocked_reason(&data.failing_providers) {
             let problem = format!("DNS provider {} would not follow: {why}", delivery.provider);
             check.find(PlanConcern::Rule, problem, "holdfast dns providers".into());
         }

@@ -38,7 +38,7 @@ impl IndexedService {
 fn due(service: &ServiceState) -> Option<Timestamp> {
     let held = service.blocked.as_ref().and_then(|blocked| blocked.until);
     let lease = service.guidance.fault.as_ref().map(|fault| fault.until);
-    let overdue = service.deliveries.iter().filter_map(Delivery::due);
+    let overdue = service.deliveries.iter().filter_map(Delivery::overdue_time);
     overdue.chain(held).chain(lease).chain(service.recheck).chain(service.ttl.next).min()
 }
 

@@ -160,7 +160,10 @@ fn service_traffic_shares(data: &Snapshot, state: &ServiceState, served: &[Serve
     if data.logic_version < REACHABLE_SHARES || !may_skip_endpoints {
         return serving;
     }
-    serving.align_with_dns(&record_set_builder(data, state, &latencies_of(data, state)), served)
+    serving.align_with_dns_answers(
+        &record_set_builder(data, state, &latencies_of(data, state)),
+        served,
+    )
 }
 
 fn record_set_builder<'a>(

@@ -65,7 +65,7 @@ pub fn writer_status(writer: &Writer) -> pb::WriterStatus {
         outage_since_ms: writer.outage.as_ref().map_or(0, |it| it.since.0),
         behind: behind.map(ToString::to_string).collect(),
         diagnosis: writer.describe_diagnosis().unwrap_or_default(),
-        failing_guards: writer.failing_guards().map(|(name, _)| name.to_string()).collect(),
+        failing_guards: writer.guard_hook_errors().map(|(name, _)| name.to_string()).collect(),
     }
 }
 

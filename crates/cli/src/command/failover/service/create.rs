@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use holdfast_manifest::new_service::{Defaults, NewCheck, NewPool, NewService};
+use holdfast_manifest::new_service::{DefaultsVersion, NewCheck, NewPool, NewService};
 use holdfast_types::logic_version::FAILURE_RATIO;
 use holdfast_types::{DnsName, ServiceId};
 
@@ -74,7 +74,7 @@ pub(crate) struct Args {
 
 /// Creates the service. Errors: a different service of this name exists.
 pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
-    let mut document = args.build_manifest(Defaults::Current, &[])?;
+    let mut document = args.build_manifest(DefaultsVersion::Current, &[])?;
     if args.dry_run {
         return Box::pin(print_manifest(args, session)).await;
     }
@@ -90,12 +90,12 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
             pools.filter_map(|it| it.region.clone().filter(|region| *region == it.name)).collect();
         document = manifest_matching_stored_service(args, &regions, &mut client, session).await?;
     } else {
-        let mut defaults = Defaults::Current;
+        let mut defaults = DefaultsVersion::Current;
         if fetch_cluster(&owner, false).await?.value.logic_version < FAILURE_RATIO {
             output::note(
                 "note: failover.max_failure_percent is omitted until the cluster is upgraded",
             );
-            defaults = Defaults::WithoutFailureRatio;
+            defaults = DefaultsVersion::WithoutFailureRatio;
         }
         document = args.build_manifest(defaults, &cluster_regions(&client).await?)?;
     }
@@ -130,10 +130,13 @@ async fn print_manifest(args: &Args, session: &Session) -> Outcome {
     match session.out.format {
         Format::Json => export::print(
             session,
-            &args.build_manifest(Defaults::Current, &regions)?,
+            &args.build_manifest(DefaultsVersion::Current, &regions)?,
             Language::Json,
         ),
-        _ => session.out.raw(&args.manifest(Defaults::Current, &regions)).map(|()| Exit::Success),
+        _ => session
+            .out
+            .raw(&args.manifest(DefaultsVersion::Current, &regions))
+            .map(|()| Exit::Success),
     }
 }
 
@@ -145,7 +148,9 @@ async fn manifest_matching_stored_service(
     session: &Session,
 ) -> Result<Manifest, Failure> {
     let mut differences = Vec::new();
-    for defaults in [Defaults::Current, Defaults::WithoutFailureRatio, Defaults::Legacy] {
+    for defaults in
+        [DefaultsVersion::Current, DefaultsVersion::WithoutFailureRatio, DefaultsVersion::Legacy]
+    {
         let document = args.build_manifest(defaults, regions)?;
         let (page, differs) = diff::compared(client, std::slice::from_ref(&document)).await?;
         if differs {
@@ -192,11 +197,15 @@ fn parsed(id: &ServiceId, text: &str) -> Result<Manifest, Failure> {
 }
 
 impl Args {
-    fn build_manifest(&self, defaults: Defaults, regions: &[String]) -> Result<Manifest, Failure> {
+    fn build_manifest(
+        &self,
+        defaults: DefaultsVersion,
+        regions: &[String],
+    ) -> Result<Manifest, Failure> {
         parsed(&self.service, &self.manifest(defaults, regions))
     }
 
-    fn manifest(&self, defaults: Defaults, regions: &[String]) -> String {
+    fn manifest(&self, defaults: DefaultsVersion, regions: &[String]) -> String {
         let mut check = self.check.clone();
         check.host.clone_from(&self.host);
         let service = NewService {
@@ -235,7 +244,8 @@ mod tests {
                     --pool spare=192.0.2.3:80";
         let Line { args } = Line::parse_from(line.split_whitespace());
         let known = ["ap", "us"].map(String::from);
-        let pools = manifest::sample::service(&args.manifest(Defaults::Current, &known)).pools;
+        let pools =
+            manifest::sample::service(&args.manifest(DefaultsVersion::Current, &known)).pools;
         let regions = pools.iter().map(|pool| pool.region.as_ref().map(RegionName::as_str));
         assert_eq!(Vec::from_iter(regions), [Some("eu"), Some("us"), None]);
         for pool in ["main@", "@eu", "main@eu@us"] {
@@ -243,13 +253,15 @@ mod tests {
         }
     }
 
-    fn manifest_with(options: &str, defaults: Defaults) -> String {
+    fn manifest_with(options: &str, defaults: DefaultsVersion) -> String {
         let line = format!("create shop --pool eu=192.0.2.1:80 {options}");
         Line::parse_from(line.split_whitespace()).args.manifest(defaults, &[])
     }
 
     fn check_with(options: &str) -> Check {
-        manifest::sample::service(&manifest_with(options, Defaults::Current)).checks.remove(0)
+        manifest::sample::service(&manifest_with(options, DefaultsVersion::Current))
+            .checks
+            .remove(0)
     }
 
     #[test]
@@ -287,7 +299,7 @@ mod tests {
                 "create shop --dns shop.test --check {check} --pool eu=192.0.2.1,2001:db8::1,192.0.2.2:8"
             );
             let Line { args } = Line::parse_from(line.split(' '));
-            let ports: Option<Vec<u16>> = match args.build_manifest(Defaults::Current, &[]) {
+            let ports: Option<Vec<u16>> = match args.build_manifest(DefaultsVersion::Current, &[]) {
                 Ok(Manifest::Service(service)) => {
                     Some(service.endpoints().map(|(_, endpoint)| endpoint.port).collect())
                 }
@@ -301,7 +313,7 @@ mod tests {
     fn an_interval_out_of_range_is_named_as_the_mistake() {
         for interval in ["0s", "10ms"] {
             let options = format!("--external --interval {interval}");
-            let text = manifest_with(&options, Defaults::Current);
+            let text = manifest_with(&options, DefaultsVersion::Current);
             let failure = parsed(&"shop".parse().expect("a name"), &text).expect_err("too short");
             assert!(failure.message().contains("interval"), "{failure}");
         }
@@ -314,8 +326,8 @@ mod tests {
             let service = manifest::sample::service(&text);
             holdfast_types::stored::encode(&service, FAILURE_RATIO).version
         };
-        assert_eq!(version(Defaults::Current), FAILURE_RATIO);
-        assert!(version(Defaults::WithoutFailureRatio) < FAILURE_RATIO);
+        assert_eq!(version(DefaultsVersion::Current), FAILURE_RATIO);
+        assert!(version(DefaultsVersion::WithoutFailureRatio) < FAILURE_RATIO);
     }
 
     #[test]
@@ -327,8 +339,10 @@ mod tests {
             ("--check https", "type: https, confirm: 300ms, watch_connection: true }"),
             ("--check http --interval 1s", "type: http, interval: 1s, watch_connection: true }"),
         ] {
-            let fast = manifest_with(&format!("--external --fast {options}"), Defaults::Current);
-            let legacy = manifest_with(&format!("--dns shop.test {options}"), Defaults::Legacy);
+            let fast =
+                manifest_with(&format!("--external --fast {options}"), DefaultsVersion::Current);
+            let legacy =
+                manifest_with(&format!("--dns shop.test {options}"), DefaultsVersion::Legacy);
             assert!(fast.contains(want) && legacy.trim_end().ends_with(want), "{fast}{legacy}");
         }
     }

@@ -1,6 +1,6 @@
 //! `holdfast service owners`: who keeps each service running, and what nobody is named for.
 
-use holdfast_manifest::lints::{missing_owner_keys, review_due};
+use holdfast_manifest::lints::{missing_owner_fields, review_due};
 use holdfast_types::Timestamp;
 use holdfast_types::spec::{Service, ServiceOwner, Tier};
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let now = clock::now();
     session.out.page(&page(&services, now))?;
     let is_wrong = |service: &Service| {
-        !missing_owner_keys(service).is_empty() || review_due(service, now).is_some()
+        !missing_owner_fields(service).is_empty() || review_due(service, now).is_some()
     };
     let differs = args.exit_code && services.iter().any(is_wrong);
     Ok(if differs { Exit::Differs } else { Exit::Success })
@@ -50,7 +50,7 @@ fn page(services: &[Service], now: Timestamp) -> Page {
         let texts = texts.map(|text| Cell::new(humanize::dash(text)));
         let tier_cell = tier.map_or_else(|| Cell::new("-"), Cell::new);
         table.row([Cell::new(&id), tier_cell].into_iter().chain(texts));
-        let lacking = missing_owner_keys(service);
+        let lacking = missing_owner_fields(service);
         if !lacking.is_empty() {
             warnings.push(format!("service {id} is in tier 0 and lacks {}", lacking.join(", ")));
         }
@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn only_a_service_of_tier_0_needs_a_team_and_a_runbook() {
-        let lacks = |more: &str| missing_owner_keys(&service(&format!("{SERVICE}{more}")));
+        let lacks = |more: &str| missing_owner_fields(&service(&format!("{SERVICE}{more}")));
         assert_eq!(lacks(""), [""; 0]);
         assert_eq!(lacks("  tier: 1\n"), [""; 0]);
         assert_eq!(lacks("  tier: 0\n"), ["owner.team", "owner.runbook"]);
