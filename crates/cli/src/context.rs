@@ -93,7 +93,7 @@ fn members(options: &Options, of_context: Vec<String>) -> Result<Vec<String>, Fa
     }
     if members.is_empty() {
         return Err(Failure::usage("no agent address is configured").next(
-                "add --endpoint HOST:PORT, set HOLDFAST_ENDPOINT, or name a context file with --context FILE; on a host set up by `holdfast init` or `join`, run as root",
+                "add --endpoint HOST:PORT, set HOLDFAST_ENDPOINT, or name a context file with --context FILE; on a host set up by `holdfast init` or `join`, run as root, or set HOLDFAST_CONTEXT as that command printed",
             ));
     }
     if members.len() > MAX_MEMBERS {
