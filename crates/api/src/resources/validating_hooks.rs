@@ -166,11 +166,13 @@ impl ValidationContext<'_> {
         if hooks.is_empty() || context.deps.agreement.is_request_acceptance_recorded(actor, id) {
             return Ok(());
         }
-        self.call_hooks(&hooks, &manifest).await?;
-        if self.session.is_some_and(|session| session.precedes_write) {
-            self.record_hook_acceptance(id).await?;
+        if !self.session.is_some_and(|session| session.precedes_write) {
+            return self.call_hooks(&hooks, &manifest).await;
         }
-        Ok(())
+        // The acceptance stands for all hooks, and the view of an open session may lack a new one.
+        let current = context.read(self.within).await?;
+        self.call_hooks(&hooks_for_kind(&current, proposed.kind()), &manifest).await?;
+        self.record_hook_acceptance(id).await
     }
 
     async fn call_hooks(

@@ -1,13 +1,16 @@
 //! Hooks that validate declarations.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use holdfast_manifest::sample::{self, SERVICE, ZONE};
-use holdfast_ops::resource::Hook;
+use holdfast_ops::resource::{Hook, Resource, ResourceKind};
 use holdfast_state::recovery::hook_call::{CallResult, CallStatus};
+use holdfast_state::{Actor, Command};
 use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;
+use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::metadata::WRITE_SUFFIX;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
@@ -179,6 +182,30 @@ async fn hooks_that_change_during_a_batch_apply_only_to_later_requests() {
     let session = format!("{}{WRITE_SUFFIX}", id());
     let validated = client.apply_service(in_session(&session, &later)).await;
     for result in [validated, client.apply_service(later).await] {
+        let status = result.expect_err("the new hook does not respond");
+        assert!(status.message().contains("hook silent"), "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_lagging_agent_calls_a_new_hook_before_it_records_an_acceptance() {
+    let (node, channel, _) = with_hook("policy").await;
+    let request = |name: &str| apply(sample::service(&SERVICE.replace("shop", name)).to_proto());
+    let mut client = RegistryServiceClient::new(channel);
+    let session = format!("{}{WRITE_SUFFIX}", id());
+    client.apply_service(in_session(&session, &request("blog"))).await.expect("it is accepted");
+
+    let view = node.replica.view().borrow().clone();
+    let (_, policy) = ResourceKind::Hook.among(&view.resources).next().expect("it is stored");
+    let resource = Resource { name: "silent".parse().expect("a name"), spec: policy.spec.clone() };
+    let command = Command::ApplyResource { resource, if_revision: None };
+    let proposal = Proposal { request_id: None, actor: Actor::system(), command, digest: None };
+    node.replica.behind.store(true, Ordering::Relaxed);
+    node.replica.apply(proposal).result.expect("the hook is valid");
+
+    let wiki = request("wiki");
+    let validated = client.apply_service(in_session(&session, &wiki)).await;
+    for result in [validated, client.apply_service(wiki).await] {
         let status = result.expect_err("the new hook does not respond");
         assert!(status.message().contains("hook silent"), "{status}");
     }
