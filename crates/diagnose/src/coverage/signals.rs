@@ -214,3 +214,6 @@ fn sla_at_risk(budget: &pb::SloSummary, inventory: &Inventory) -> Option<Backlog
             .with_owner(owner),
     )
 }
+
+#[cfg(test)]
+mod tests;
