@@ -114,8 +114,28 @@ fn separate_retryable_errors<R>(
 /// Describes the failure of the last agent that was tried.
 fn unavailable(failure: &Failure) -> Status {
     let message = failure.message();
-    Status::unavailable(match failure.problems().last().filter(|it| !message.contains(it)) {
+    // A refusal without a reason code has only its text, which is already in the message.
+    let is_described = failure.status_code().is_some() && failure.reason().is_none();
+    Status::unavailable(match failure.problems().last().filter(|_| !is_described) {
         Some(problem) => format!("{message} ({problem})"),
         None => message.to_owned(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_client::failure::Tried;
+
+    use super::*;
+
+    #[test]
+    fn the_last_problem_is_stated_once() {
+        for (failure, expected) in [
+            (Failure::refused("renew", &Status::unavailable("busy")), "cannot renew: busy"),
+            (Failure::error("no member responded"), "no member responded (busy)"),
+        ] {
+            let tried = Tried { member: "a1".to_owned(), problem: "busy".to_owned() };
+            assert_eq!(unavailable(&failure.tried(vec![tried])).message(), expected);
+        }
+    }
 }
