@@ -9,7 +9,8 @@ pub const PERMIT_FILE: &str = "bootstrap";
 
 /// Returns `true` if `holdfast init` created the configuration `text`, which is stored at `path`.
 ///
-/// Tools that rewrite TOML drop the comment, so the files beside it count too.
+/// Existing files are marked only by a comment. Tools that rewrite TOML drop it, so the files
+/// beside the configuration count too.
 pub fn was_created_by_init(text: &str, path: &Path) -> bool {
     let is_beside = |name: &&str| path.with_file_name(name).exists();
     text.contains("# Created by `holdfast init`.")
