@@ -378,7 +378,7 @@ impl fmt::Display for Intent {
             IntentEffect::Share(percent) => write!(f, "{owner} sends {percent}% to {selector}"),
             IntentEffect::ForceUp => write!(f, "{owner} forces {selector} up"),
             IntentEffect::ForceDown => write!(f, "{owner} forces {selector} down"),
-            IntentEffect::HoldAll => write!(f, "{owner} holds automatic changes"),
+            IntentEffect::HoldAll => write!(f, "{owner} blocks automatic changes"),
             IntentEffect::HoldFailback => write!(f, "{owner} delays the failback to {selector}"),
             IntentEffect::Ttl(ttl) => write!(f, "{owner} lowers the TTL to {}", spelled(ttl)),
         }

@@ -229,11 +229,11 @@ impl View {
 
     /// Returns the command that lifts a brake of a service, with the word `SERVICE` for its id.
     pub fn lifts(&self, id: &ServiceId, brake: BlockReason) -> String {
-        self.unblock_command(id, brake, PROGRAM)
+        self.command_to_unblock_failover(id, brake, PROGRAM)
     }
 
     /// As [`Self::lifts`], with commands that start with `program`.
-    pub(crate) fn unblock_command(
+    pub(crate) fn command_to_unblock_failover(
         &self,
         id: &ServiceId,
         brake: BlockReason,

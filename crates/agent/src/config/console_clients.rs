@@ -8,7 +8,7 @@ use super::validation::{Problem, problem};
 use super::{AgentConfig, saved};
 
 /// How the console signs users in at one issuer.
-struct ConsoleClient<'a> {
+struct ConsoleOidcClient<'a> {
     /// What agents publish about the issuer, for the CLI.
     public: &'a Challenge,
     /// What precedes `client_id` and `client_secret` in the names of the console's keys.
@@ -17,7 +17,7 @@ struct ConsoleClient<'a> {
     secret_file: Option<&'a Path>,
 }
 
-impl ConsoleClient<'_> {
+impl ConsoleOidcClient<'_> {
     fn read(&self) -> Result<Client, String> {
         let public = self.public.client();
         let Some(id) = self.id else { return Ok(public) };
@@ -27,16 +27,16 @@ impl ConsoleClient<'_> {
     }
 }
 
-fn clients(config: &AgentConfig) -> Vec<ConsoleClient<'_>> {
+fn clients(config: &AgentConfig) -> Vec<ConsoleOidcClient<'_>> {
     let console = config.console.as_ref();
-    let first = config.oidc.iter().map(|issuer| ConsoleClient {
+    let first = config.oidc.iter().map(|issuer| ConsoleOidcClient {
         public: &issuer.provider,
         key_prefix: "console.".to_owned(),
         id: console.and_then(|console| console.client_id.as_deref()),
         secret_file: console.and_then(|console| console.client_secret.as_deref()),
     });
     let people = config.issuers.iter().filter(|named| named.config.kind == IssuerKind::People);
-    let further = people.enumerate().map(|(index, named)| ConsoleClient {
+    let further = people.enumerate().map(|(index, named)| ConsoleOidcClient {
         public: &named.config.provider,
         key_prefix: format!("oidc.people[{index}].console_"),
         id: named.console_client_id.as_deref(),
@@ -76,5 +76,5 @@ pub(super) fn check(config: &AgentConfig) -> Result<(), Problem> {
 /// Returns the console's client at each issuer for people, in the order of the issuers.
 pub(crate) fn read(config: &AgentConfig) -> Result<Vec<Client>, String> {
     check(config).map_err(|(key, why)| format!("{key}: {why}"))?;
-    clients(config).iter().map(ConsoleClient::read).collect()
+    clients(config).iter().map(ConsoleOidcClient::read).collect()
 }

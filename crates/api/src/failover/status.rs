@@ -13,7 +13,7 @@ use holdfast_state::analysis::explain::{
     AbstainingObserver, FailingCheck, Unjudged, failing_checks, forced_by, troubled, unjudged,
 };
 use holdfast_state::analysis::steering_windows::SteeringWindows;
-use holdfast_state::analysis::summary::{Summarizer, reported_placement};
+use holdfast_state::analysis::summary::{ServiceSummarizer, reported_placement};
 use holdfast_state::recovery::run::PlanRun;
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::spec::Tier;
@@ -118,7 +118,7 @@ pub(crate) struct Lines<'a> {
     view: &'a View,
     windows: SteeringWindows<'a>,
     overrides: BTreeMap<&'a ServiceId, Vec<&'a Override>>,
-    summarizer: Summarizer<'a>,
+    summarizer: ServiceSummarizer<'a>,
     now: Timestamp,
 }
 
@@ -128,7 +128,7 @@ impl<'a> Lines<'a> {
         view.overrides
             .values()
             .for_each(|one| overrides.entry(&one.service).or_default().push(one));
-        let summarizer = Summarizer::new(view, now, has_quorum);
+        let summarizer = ServiceSummarizer::new(view, now, has_quorum);
         Self { view, windows: SteeringWindows::of(view), overrides, summarizer, now }
     }
 

@@ -530,7 +530,7 @@ pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
     {
         return view
-            .unblock_command(id, blocked.reason, program)
+            .command_to_unblock_failover(id, blocked.reason, program)
             .replace("SERVICE", &id.to_string());
     }
     match (key.family(), service) {

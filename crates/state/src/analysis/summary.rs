@@ -1,7 +1,7 @@
 //! The summary of a service: where its traffic is, what moved it, which overrides it follows, and
 //! whether it would fail over now.
 //!
-//! `status`, `explain`, the console and alert texts all render it. A [`Summarizer`] indexes the view
+//! `status`, `explain`, the console and alert texts all render it. A [`ServiceSummarizer`] indexes the view
 //! once, so that a summary costs no more in a large cluster than in a small one.
 
 mod blocked;
@@ -51,13 +51,13 @@ pub struct ServiceSummary<'a> {
 
 /// Summarizes the services of one view.
 #[derive(Debug)]
-pub struct Summarizer<'a> {
+pub struct ServiceSummarizer<'a> {
     view: &'a View,
     records: IntentReader<'a>,
     cluster: ClusterFacts<'a>,
 }
 
-impl<'a> Summarizer<'a> {
+impl<'a> ServiceSummarizer<'a> {
     /// Indexes a view. Only the agent knows the time, and whether it has a quorum.
     pub fn new(view: &'a View, now: Timestamp, has_quorum: bool) -> Self {
         Self {

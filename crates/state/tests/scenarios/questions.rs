@@ -3,7 +3,7 @@
 use holdfast_failover::answer::{Kind, answer};
 use holdfast_failover::steer::Client;
 use holdfast_state::analysis::explain::explain;
-use holdfast_state::analysis::summary::{Summarizer, describe_move, evacuations};
+use holdfast_state::analysis::summary::{ServiceSummarizer, describe_move, evacuations};
 
 use super::World;
 use crate::scenarios::parse::{self, Words};
@@ -39,7 +39,7 @@ impl World {
                 trace::reason(&reason, (0, deepest), &mut self.trace);
             }
             "summary" => {
-                let summary = Summarizer::new(&view, self.now, true).summarize(service());
+                let summary = ServiceSummarizer::new(&view, self.now, true).summarize(service());
                 let pools: Vec<_> = summary.serving_pools.iter().map(|it| it.as_str()).collect();
                 let why = summary.last_move.map(|it| format!(", because {}", describe_move(it)));
                 self.trace.push(format!("on {}{}", pools.join(" "), why.unwrap_or_default()));

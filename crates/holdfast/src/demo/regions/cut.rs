@@ -48,7 +48,7 @@ pub(super) async fn play(
     seen.use_of(GLOBAL, "us").await?;
     report.step(
         "writes",
-        "eu accepts changes to its own services, and us to global ones",
+        "region eu accepts changes to its own services, and region us to global services",
         Vec::new(),
     );
 

@@ -6,7 +6,7 @@ use holdfast_failover::outages::Outage;
 
 use super::*;
 use crate::analysis::advice::advice;
-use crate::analysis::summary::{DeliverySummary, Summarizer};
+use crate::analysis::summary::{DeliverySummary, ServiceSummarizer};
 use crate::recovery::drill::{DrillChange, DrillOutcome, DrillSight};
 
 const EU: &str = "10.0.0.1";
@@ -84,7 +84,7 @@ impl Site {
     fn provider_outage_and_readiness(&mut self) -> (Outage, String) {
         let view = self.state.view();
         let status = view.services.get(&named::<ServiceId>("db")).expect("declared");
-        let summary = Summarizer::new(&view, self.now, true).summarize(status);
+        let summary = ServiceSummarizer::new(&view, self.now, true).summarize(status);
         (summary.deliveries[0].outage(), summary.failover.describe())
     }
 

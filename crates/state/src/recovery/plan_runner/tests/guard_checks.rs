@@ -7,7 +7,7 @@ use super::switchovers::running;
 use super::*;
 use crate::analysis::advice::advice;
 use crate::analysis::explain::explain;
-use crate::analysis::summary::Summarizer;
+use crate::analysis::summary::ServiceSummarizer;
 use crate::recovery::hook_call::CallChange;
 use crate::recovery::hook_call::CallStatus::{Failed, Succeeded};
 
@@ -51,7 +51,7 @@ impl Site {
     fn failover_readiness(&mut self) -> String {
         let view = self.state.view();
         let status = view.services.values().next().expect("declared");
-        Summarizer::new(&view, self.now, true).summarize(status).failover.describe()
+        ServiceSummarizer::new(&view, self.now, true).summarize(status).failover.describe()
     }
 
     /// Returns the summary of `RedundancyLost`; empty unless it fires.

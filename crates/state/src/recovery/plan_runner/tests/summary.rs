@@ -1,7 +1,7 @@
 //! The summary and the alerts of services that plans move.
 
 use super::*;
-use crate::analysis::summary::Summarizer;
+use crate::analysis::summary::ServiceSummarizer;
 
 fn triggered(trigger: &str) -> Site {
     let mut site = Site::with([declared("db")].into());
@@ -16,7 +16,7 @@ fn triggered(trigger: &str) -> Site {
 fn is_ready(site: &mut Site) -> bool {
     let view = site.state.view();
     let status = view.services.values().next().expect("declared");
-    Summarizer::new(&view, site.now, true).summarize(status).failover.obstacles.is_empty()
+    ServiceSummarizer::new(&view, site.now, true).summarize(status).failover.obstacles.is_empty()
 }
 
 #[test]
