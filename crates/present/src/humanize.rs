@@ -6,12 +6,13 @@ use std::time::Duration;
 use holdfast_failover::overrides::with_ticket;
 use holdfast_ops::resource::Resource;
 use holdfast_state::analysis::explain::nobody_can_judge;
-use holdfast_types::Timestamp;
 use holdfast_types::spec::AllDown;
 use holdfast_types::time::readable_duration;
+use holdfast_types::{Sealed, Timestamp};
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::spec_to_json;
 use holdfast_wire::pb::v1 as pb;
+use serde_json::Value;
 
 pub use crate::duration::parse as parse_duration;
 
@@ -119,8 +120,20 @@ pub fn declared(resource: Option<&pb::Resource>) -> String {
         return format!("{} {}", resource.kind, resource.name);
     }
     let spec = Resource::from_proto(resource.clone()).map(|known| spec_to_json(&known.spec));
-    let spec = spec.map(|spec| serde_json::Value::Object(spec).to_string()).unwrap_or_default();
+    let spec = spec.map(|spec| mask_secrets(&Value::Object(spec)).to_string()).unwrap_or_default();
     format!("{} {} {spec}", resource.kind, resource.name)
+}
+
+/// Replaces each sealed secret, whose ciphertext would fill the screen.
+pub fn mask_secrets(value: &Value) -> Value {
+    match value {
+        Value::String(text) if Sealed::from_text(text).is_some() => "(sealed)".into(),
+        Value::Array(items) => items.iter().map(mask_secrets).collect(),
+        Value::Object(fields) => {
+            fields.iter().map(|(key, item)| (key.clone(), mask_secrets(item))).collect()
+        }
+        other => other.clone(),
+    }
 }
 
 macro_rules! words {

@@ -35,6 +35,7 @@ use crate::command::resources::export::Language;
 use crate::command::resources::history::unconfirmed::Trial;
 use crate::command::zones::zone;
 use crate::failure::Failure;
+use crate::humanize::mask_secrets;
 use crate::manifest::Manifest;
 use crate::options::StaleArgs;
 use crate::output::{Cell, Format, Page, Table, note as say};
@@ -265,18 +266,6 @@ async fn list(args: ListArgs, session: &Session) -> Outcome {
     };
     let entries = all(&mut session.client()?, Some(kind), args.stale).await?;
     session.finish(&page(kind, &entries)?)
-}
-
-/// Replaces each sealed secret, whose ciphertext would fill the screen.
-fn mask_secrets(value: &Value) -> Value {
-    match value {
-        Value::String(text) if holdfast_seal::is_sealed(text) => "(sealed)".into(),
-        Value::Array(items) => items.iter().map(mask_secrets).collect(),
-        Value::Object(fields) => {
-            fields.iter().map(|(key, item)| (key.clone(), mask_secrets(item))).collect()
-        }
-        other => other.clone(),
-    }
 }
 
 fn page(kind: ResourceKind, entries: &[pb::ResourceEntry]) -> Result<Page, Failure> {

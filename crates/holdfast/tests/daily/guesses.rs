@@ -43,6 +43,7 @@ fn natural_spellings_run_the_intended_command() {
     apply(sandbox, receiver);
     let listed = ends(sandbox, "get receivers", 0);
     assert!(listed.contains("(sealed)") && !listed.contains("sealed:"), "{listed}");
+    until(sandbox, "events", r#""url":"(sealed)""#);
 }
 
 #[test]
