@@ -65,17 +65,26 @@ impl Patterns {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+enum PatternCompileError {
+    #[error("{}", reason(.0))]
+    Syntax(regex::Error),
+    #[error(
+        "it is too large; use smaller repetition counts, or ASCII classes such as [0-9A-Za-z_]"
+    )]
+    TooLarge,
+}
+
 /// Compiles a pattern, and returns it with its weight.
-fn compile(pattern: &str) -> Result<(Regex, usize), String> {
+fn compile(pattern: &str) -> Result<(Regex, usize), PatternCompileError> {
     for size in PATTERN_SIZES {
         match RegexBuilder::new(pattern).size_limit(size).dfa_size_limit(size).build() {
             Ok(regex) => return Ok((regex, size)),
             Err(regex::Error::CompiledTooBig(_)) => {}
-            Err(error) => return Err(reason(&error)),
+            Err(error) => return Err(PatternCompileError::Syntax(error)),
         }
     }
-    Err("it is too large; use smaller repetition counts, or ASCII classes such as [0-9A-Za-z_]"
-        .to_owned())
+    Err(PatternCompileError::TooLarge)
 }
 
 /// Why an expression does not compile, in one line.

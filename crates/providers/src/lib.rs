@@ -31,5 +31,5 @@ pub use api::{Connections, Provider, connect};
 pub use delivery::DeliveryOutcomes;
 pub use desired::{Desired, Position};
 pub use reconciler::reconcile;
-pub use relay::{Relays, Router, serve_relayed_request};
+pub use relay::{RelayError, Relays, Router, serve_relayed_request};
 pub use status::{NameState, NameStatus, Status};

@@ -35,6 +35,17 @@ const ROUTE_TEST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Least time between two searches for a route.
 const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 
+/// Why another agent did not relay a request.
+#[derive(Debug, thiserror::Error)]
+pub enum RelayError {
+    /// The request cannot be encoded.
+    #[error("{0}")]
+    Encode(postcard::Error),
+    /// The agent is unreachable, or refused the request.
+    #[error("{0}")]
+    Transport(Box<dyn std::error::Error + Send + Sync>),
+}
+
 /// The other agents that can send requests to one provider.
 #[async_trait]
 pub trait Relays: Send + Sync {
@@ -42,7 +53,7 @@ pub trait Relays: Send + Sync {
     fn agents(&self) -> Vec<AgentId>;
 
     /// Has an agent call [`serve_relayed_request`]. Errors: why it did not respond.
-    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, String>;
+    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, RelayError>;
 }
 
 /// A call of a [`Provider`] method. Agents of different releases exchange this type and

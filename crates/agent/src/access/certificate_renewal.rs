@@ -12,7 +12,7 @@ use holdfast_consensus::Group;
 use holdfast_wire::ca::Authority;
 use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
 use holdfast_wire::pb::v1::{RenewCertificateRequest, RenewCertificateResponse};
-use holdfast_wire::tls::{CertificateFacts, TlsMaterial};
+use holdfast_wire::tls::{CertificateFacts, TlsError, TlsMaterial};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
@@ -27,6 +27,29 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
 /// Time that one voter has to respond.
 const PATIENCE: Duration = Duration::from_secs(10);
+
+/// Why a renewal through one voter failed.
+#[derive(Debug, thiserror::Error)]
+enum RenewalError {
+    #[error(transparent)]
+    Connect(#[from] tonic::transport::Error),
+    #[error("{}", .0.message())]
+    Refused(Box<tonic::Status>),
+    #[error("no response")]
+    Timeout,
+    #[error(transparent)]
+    InvalidCertificate(#[from] TlsError),
+    #[error("the new certificate does not match this agent's key, name or CA")]
+    Mismatch,
+    #[error("the agent has the key of an older CA; copy the new ca.key to it")]
+    OlderCa,
+    #[error("the CA expires soon; replace it with `holdfast ca rotate`")]
+    ExpiringCa,
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
+    #[error("cannot write {0}")]
+    Write(std::io::Error),
+}
 
 /// Loads the CA from `tls.ca` and `tls.ca_key`. Errors: why this agent cannot sign.
 pub(crate) fn authority(config: &AgentConfig) -> Result<Authority, String> {
@@ -88,7 +111,11 @@ async fn renew_after_ca_rotation(group: &Group, material: &TlsMaterial, file: &P
         }
         match request_renewal(&voter.api_address, material, file).await {
             Ok(()) => return true,
-            Err(why) => tracing::warn!(voter = voter.name, why, "cannot move to the new CA"),
+            Err(why) => tracing::warn!(
+                voter = voter.name,
+                why = why.to_string(),
+                "cannot move to the new CA"
+            ),
         }
     }
     false
@@ -106,7 +133,11 @@ async fn renew(group: &Group, material: &TlsMaterial, file: &Path) -> Result<(),
     Err(format!("no voter signed the certificate ({})", failures.join("; ")))
 }
 
-async fn request_renewal(address: &str, material: &TlsMaterial, file: &Path) -> Result<(), String> {
+async fn request_renewal(
+    address: &str,
+    material: &TlsMaterial,
+    file: &Path,
+) -> Result<(), RenewalError> {
     let response = ask(address, material, RenewCertificateRequest::default()).await?;
     store(response.certificate, material, file).await
 }
@@ -115,28 +146,28 @@ async fn ask(
     address: &str,
     material: &TlsMaterial,
     request: RenewCertificateRequest,
-) -> Result<RenewCertificateResponse, String> {
+) -> Result<RenewCertificateResponse, RenewalError> {
     // A URI has an IPv6 address in brackets, and a certificate has it without.
     let host = address.rsplit_once(':').map(|(host, _)| host.trim_matches(['[', ']']));
     let endpoint = Endpoint::from_shared(format!("https://{address}"))
-        .and_then(|endpoint| endpoint.tls_config(material.client(host)))
-        .map_err(|error| error.to_string())?;
+        .and_then(|endpoint| endpoint.tls_config(material.client(host)))?;
     let call = async {
-        let channel = endpoint.connect().await.map_err(|error| error.to_string())?;
+        let channel = endpoint.connect().await?;
         let response = CredentialServiceClient::new(channel).renew_certificate(request).await;
-        response.map(tonic::Response::into_inner).map_err(|status| status.message().to_owned())
+        response
+            .map(tonic::Response::into_inner)
+            .map_err(|status| RenewalError::Refused(Box::new(status)))
     };
-    timeout(PATIENCE, call).await.unwrap_or_else(|_| Err("no response".to_owned()))
+    timeout(PATIENCE, call).await.map_err(|_| RenewalError::Timeout)?
 }
 
 /// Replaces the certificate file, unless the agent could not start with the new one.
-async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), String> {
-    let new = CertificateFacts::all_in(pem.as_bytes(), "the response");
-    let new = new.map_err(|error| error.to_string())?.remove(0);
+async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), RenewalError> {
+    let new = CertificateFacts::all_in(pem.as_bytes(), "the response")?.remove(0);
     let old = material.certificate();
     let is_trusted = material.authorities().iter().any(|ca| new.is_signed_by(ca));
     if !is_trusted || new.public_key != old.public_key || new.identity != old.identity {
-        return Err("the new certificate does not match this agent's key, name or CA".to_owned());
+        return Err(RenewalError::Mismatch);
     }
     let bundle = material.authorities();
     if bundle
@@ -144,18 +175,18 @@ async fn store(pem: String, material: &TlsMaterial, file: &Path) -> Result<(), S
         .any(|ca| ca.is_earlier_in_bundle(material.signer(), bundle) && new.is_signed_by(ca))
         && !new.is_signed_by(material.signer())
     {
-        return Err("the agent has the key of an older CA; copy the new ca.key to it".to_owned());
+        return Err(RenewalError::OlderCa);
     }
     let has_newer_ca = bundle
         .iter()
         .any(|ca| material.signer().is_earlier_in_bundle(ca, bundle) && new.is_signed_by(ca));
     if new.ends <= old.ends && !has_newer_ca {
-        return Err("the CA expires soon; replace it with `holdfast ca rotate`".to_owned());
+        return Err(RenewalError::ExpiringCa);
     }
     let file = file.to_owned();
     let write = move || holdfast_host::replace_files(&[(&file, &pem, 0o644)]);
-    let written = tokio::task::spawn_blocking(write).await.map_err(|error| error.to_string())?;
-    written.map_err(|error| format!("cannot write {error}"))?;
+    let written = tokio::task::spawn_blocking(write).await?;
+    written.map_err(RenewalError::Write)?;
     tracing::info!(expires = %new.ends, "renewed the certificate");
     Ok(())
 }

@@ -7,6 +7,15 @@ use holdfast_oidc::{Challenge, Client, IssuerKind};
 use super::validation::{Problem, problem};
 use super::{AgentConfig, saved};
 
+/// Why the console cannot use a configured client.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ConsoleClientError {
+    #[error("{key}: {why}")]
+    PublishedSecret { key: String, why: String },
+    #[error("{0}")]
+    UnreadableSecret(String),
+}
+
 /// How the console signs users in at one issuer.
 struct ConsoleOidcClient<'a> {
     /// What agents publish about the issuer, for the CLI.
@@ -18,11 +27,12 @@ struct ConsoleOidcClient<'a> {
 }
 
 impl ConsoleOidcClient<'_> {
-    fn read(&self) -> Result<Client, String> {
+    fn read(&self) -> Result<Client, ConsoleClientError> {
         let public = self.public.client();
         let Some(id) = self.id else { return Ok(public) };
         let key = format!("{}client_secret", self.key_prefix);
-        let secret = self.secret_file.map(|file| saved::filled(&key, file)).transpose()?;
+        let secret = self.secret_file.map(|file| saved::filled(&key, file)).transpose();
+        let secret = secret.map_err(ConsoleClientError::UnreadableSecret)?;
         Ok(Client { id: id.to_owned(), secret, ..public })
     }
 }
@@ -74,7 +84,7 @@ pub(super) fn check(config: &AgentConfig) -> Result<(), Problem> {
 }
 
 /// Returns the console's client at each issuer for people, in the order of the issuers.
-pub(crate) fn read(config: &AgentConfig) -> Result<Vec<Client>, String> {
-    check(config).map_err(|(key, why)| format!("{key}: {why}"))?;
+pub(crate) fn read(config: &AgentConfig) -> Result<Vec<Client>, ConsoleClientError> {
+    check(config).map_err(|(key, why)| ConsoleClientError::PublishedSecret { key, why })?;
     clients(config).iter().map(ConsoleOidcClient::read).collect()
 }

@@ -156,7 +156,7 @@ key = "c.key"
         std::fs::write(dir.path().join("first"), "one\r\n").expect("it is writable");
         std::fs::write(dir.path().join("second"), "two").expect("it is writable");
         let late = console_clients::read(&without_files.expect("only the console needs them"));
-        assert!(late.expect_err("it is published").contains("it equals"));
+        assert!(late.expect_err("it is published").to_string().contains("it equals"));
 
         let config = AgentConfig::parse(&text, &file).expect("the secrets differ");
         let clients = console_clients::read(&config).expect("the files exist");

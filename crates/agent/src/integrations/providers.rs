@@ -207,7 +207,7 @@ impl ProviderSync {
         status: &watch::Sender<Status>,
         route: &watch::Sender<Option<AgentId>>,
     ) -> Result<Infallible, String> {
-        let client = self.clients.get(&scope.revision).await?;
+        let client = self.clients.get(&scope.revision).await.map_err(|error| error.to_string())?;
         let voters = ProviderRequestRelays {
             group: &self.group,
             peers: &self.peers,

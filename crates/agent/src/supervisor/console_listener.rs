@@ -88,7 +88,7 @@ fn read_files(
         (None, Tls::Plaintext) => return Err("console.cert: it is missing".to_owned()),
     };
     let tls = OpenTls::load(cert, key, now).map_err(|error| format!("{name}: {error}"))?;
-    Ok((tls, console_clients::read(agent)?))
+    Ok((tls, console_clients::read(agent).map_err(|error| error.to_string())?))
 }
 
 impl ConsoleListener {

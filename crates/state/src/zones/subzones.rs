@@ -6,7 +6,7 @@
 //! its parent when it returns to the global group.
 
 use alloc::format;
-use alloc::string::{String, ToString};
+use alloc::string::ToString;
 use alloc::vec::Vec;
 
 use holdfast_types::logic_version::REGION_SUBZONES;
@@ -18,6 +18,18 @@ use crate::log::command::Rejection;
 use crate::regions::zone_migration::can_merge_into_parent;
 use crate::view::publish::zone_of;
 use crate::{State, ZoneState};
+
+/// Why a subzone cannot merge into its parent. The text is stored, so it must not change.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum SubzoneMergeError {
+    #[error(
+        "only its services can merge into zone {parent}; first remove its records and its dnssec, \
+         transfer, updates, primaries and client_subnet settings"
+    )]
+    NotOnlyServices { parent: DnsName },
+    #[error(transparent)]
+    ApexUnavailable(Rejection),
+}
 
 impl State {
     /// Returns `true` if region groups may own zones below this one.
@@ -117,16 +129,13 @@ impl State {
         &self,
         parent: &Zone,
         subzone: &ZoneState,
-    ) -> Result<(), String> {
+    ) -> Result<(), SubzoneMergeError> {
         let zone = &*subzone.zone;
         if !can_merge_into_parent(zone) || !subzone.dynamic.is_empty() {
-            return Err(format!(
-                "only its services can merge into zone {}; first remove its records and its dnssec, \
-                 transfer, updates, primaries and client_subnet settings",
-                parent.name
-            ));
+            return Err(SubzoneMergeError::NotOnlyServices { parent: parent.name.clone() });
         }
-        self.check_subzone_apex_unused(parent, &zone.name).map_err(|refusal| refusal.to_string())
+        self.check_subzone_apex_unused(parent, &zone.name)
+            .map_err(SubzoneMergeError::ApexUnavailable)
     }
 }
 

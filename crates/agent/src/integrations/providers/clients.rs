@@ -10,7 +10,9 @@ use bytes::Bytes;
 use holdfast_consensus::Group;
 use holdfast_notify::Delivery;
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec};
-use holdfast_providers::{Connections, Provider, Relays, connect, serve_relayed_request};
+use holdfast_providers::{
+    Connections, Provider, RelayError, Relays, connect, serve_relayed_request,
+};
 use holdfast_seal::SealingKeys;
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, ResourceName};
@@ -28,6 +30,17 @@ const RELAY_LIMIT: Duration = Duration::from_secs(35);
 
 /// The name of a `DnsProvider`, and the log index of its last change.
 pub(super) type ProviderRevision = (ResourceName, u64);
+
+/// Why this agent cannot create the client of a provider.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ProviderClientError {
+    #[error("this agent has a different revision of the DnsProvider resource")]
+    DifferentRevision,
+    #[error("{0}")]
+    SealedSecret(String),
+    #[error("{0}")]
+    InvalidSettings(String),
+}
 
 /// Creates the clients, and keeps them because they cache temporary credentials.
 pub(crate) struct ProviderClients {
@@ -62,7 +75,7 @@ impl ProviderClients {
     pub(super) async fn get(
         &self,
         revision: &ProviderRevision,
-    ) -> Result<Arc<dyn Provider>, String> {
+    ) -> Result<Arc<dyn Provider>, ProviderClientError> {
         let mut open = self.open.lock().await;
         let resources = self.group.view().borrow().resources.clone();
         let find = |(name, index): &ProviderRevision| {
@@ -75,10 +88,11 @@ impl ProviderClients {
         if let Some(client) = open.get(revision) {
             return Ok(client.clone());
         }
-        let state = find(revision)
-            .ok_or("this agent has a different revision of the DnsProvider resource")?;
+        let state = find(revision).ok_or(ProviderClientError::DifferentRevision)?;
         let key = provider_resource_key(&revision.0);
-        let spec = unsealed(&key, &state.spec, &self.keys).map_err(Delivery::into_reason)?;
+        let spec = unsealed(&key, &state.spec, &self.keys)
+            .map_err(Delivery::into_reason)
+            .map_err(ProviderClientError::SealedSecret)?;
         let ResourceSpec::DnsProvider(spec) = spec else {
             unreachable!("opening secrets keeps the kind");
         };
@@ -86,7 +100,8 @@ impl ProviderClients {
             let courier = self.config.courier_under(policy_with(issuer, &self.config.probe.policy));
             courier.on_behalf_of(key.kind.noun(), key.name.as_str())
         };
-        let client = connect(&spec, &Connections { courier: &courier, clock: self.clock.clone() })?;
+        let client = connect(&spec, &Connections { courier: &courier, clock: self.clock.clone() })
+            .map_err(ProviderClientError::InvalidSettings)?;
         Ok(open.entry(revision.clone()).or_insert(client.into()).clone())
     }
 
@@ -103,7 +118,7 @@ impl ProviderClients {
         let failed = |why: String| PeerRefusal::new(RefusalReason::Internal, why);
         let (revision, request): (ProviderRevision, _) =
             postcard::take_from_bytes(&message.body).map_err(|_| malformed())?;
-        let client = self.get(&revision).await.map_err(failed)?;
+        let client = self.get(&revision).await.map_err(|error| failed(error.to_string()))?;
         let response = timeout(RELAY_LIMIT, serve_relayed_request(&*client, request)).await;
         let response = response.map_err(|_| failed("the provider did not respond".into()))?;
         response.map(Bytes::from).ok_or_else(malformed)
@@ -125,11 +140,11 @@ impl Relays for ProviderRequestRelays<'_> {
         voters.filter(|id| !self.peers.is_self(*id)).collect()
     }
 
-    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, String> {
-        let mut body = postcard::to_allocvec(self.revision).map_err(|error| error.to_string())?;
+    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, RelayError> {
+        let mut body = postcard::to_allocvec(self.revision).map_err(RelayError::Encode)?;
         body.extend(request);
         let response =
             self.peers.call(agent, MessageKind::ProviderRequest, body, RELAY_LIMIT).await;
-        response.map(Vec::from).map_err(|error| error.to_string())
+        response.map(Vec::from).map_err(|error| RelayError::Transport(Box::new(error)))
     }
 }

@@ -53,6 +53,19 @@ impl Progress {
     }
 }
 
+/// Why the next batch cannot be received.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum UploadError {
+    #[error("the stream did not end within {0:?}")]
+    Timeout(Duration),
+    #[error("{}", .0.message())]
+    Stream(Box<Status>),
+    #[error("only the first message may set the field request")]
+    RepeatedRequest,
+    #[error("the number of messages does not match further_batches")]
+    WrongCount,
+}
+
 /// The messages after the first.
 pub(super) struct Upload {
     messages: Streaming<pb::ApplyManifestBatchesRequest>,
@@ -71,30 +84,31 @@ impl Upload {
             return allowed
                 .map_err(|why| context.attester.refusal(actor, "ApplyManifestBatches", why));
         }
-        self.next_batch().await.map(drop).map_err(|problem| Refusal::field("declarations", problem))
+        self.next_batch()
+            .await
+            .map(drop)
+            .map_err(|problem| Refusal::field("declarations", problem.to_string()))
     }
 
     /// Returns the next batch. A cancelled stream ends like a complete one, so messages are counted.
-    pub(super) async fn next_batch(&mut self) -> Result<Option<Vec<pb::Declaration>>, String> {
+    pub(super) async fn next_batch(&mut self) -> Result<Option<Vec<pb::Declaration>>, UploadError> {
         if self.is_complete {
             return Ok(None);
         }
         let deadline = *self.deadline.get_or_insert_with(|| Instant::now() + ARRIVAL);
         let message = timeout_at(deadline, self.messages.message()).await;
-        let message = message.map_err(|_| format!("the stream did not end within {ARRIVAL:?}"))?;
-        match message.map_err(|status| status.message().to_owned())? {
+        let message = message.map_err(|_| UploadError::Timeout(ARRIVAL))?;
+        match message.map_err(|status| UploadError::Stream(Box::new(status)))? {
             None if self.remaining == 0 => {
                 self.is_complete = true;
                 Ok(None)
             }
-            Some(batch) if batch.request.is_some() => {
-                Err("only the first message may set the field request".to_owned())
-            }
+            Some(batch) if batch.request.is_some() => Err(UploadError::RepeatedRequest),
             Some(batch) if self.remaining > 0 => {
                 self.remaining -= 1;
                 Ok(Some(batch.declarations))
             }
-            _ => Err("the number of messages does not match further_batches".to_owned()),
+            _ => Err(UploadError::WrongCount),
         }
     }
 }

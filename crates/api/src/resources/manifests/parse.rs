@@ -8,10 +8,12 @@ use holdfast_manifest::{
     Attachments, Format, MAX_REQUEST_DOCUMENTS, Manifest, ManifestError, check_patterns,
     parse_untrusted, with_empty_keys, with_variables,
 };
+use holdfast_ops::resource::ResourceKey;
 use holdfast_present::humanize;
 use holdfast_state::resources::revision::Declaration;
-use holdfast_wire::Convert as _;
+use holdfast_types::spec::SpecError;
 use holdfast_wire::pb::v1 as pb;
+use holdfast_wire::{Convert as _, DecodeError};
 use tokio::sync::Mutex;
 use tonic::Code;
 
@@ -30,6 +32,17 @@ pub(super) struct ParsedManifests {
     pub(super) notices: Vec<String>,
 }
 
+/// Why a batch of declarations cannot be decoded.
+#[derive(Debug, thiserror::Error)]
+enum DeclarationError {
+    #[error("at most {limit} are allowed")]
+    TooMany { limit: usize },
+    #[error("{0}")]
+    Malformed(DecodeError),
+    #[error("{key}: {error}")]
+    InvalidResource { key: ResourceKey, error: SpecError },
+}
+
 /// Blocks its thread while it parses.
 pub(super) async fn parse(
     request: &pb::ApplyManifestsRequest,
@@ -38,17 +51,15 @@ pub(super) async fn parse(
     let turn = PARSER_LOCK.lock().await;
     let (documents, empty) = with_empty_keys(|| match request.declarations.is_empty() {
         true => parse_manifest_text(request),
-        false => decode_declarations(&request.declarations)
-            .map_err(|problem| vec![invalid("declarations", &problem)]),
+        false => decode_declarations(&request.declarations).map_err(invalid_declarations),
     });
     let mut documents = documents?;
     let mut errors = Vec::from_iter(regex_cost_limit_error(&documents));
     drop(turn);
     if let Some(mut upload) = upload {
-        let refused = |problem: String| vec![invalid("declarations", &problem)];
-        while let Some(batch) = upload.next_batch().await.map_err(refused)? {
+        while let Some(batch) = upload.next_batch().await.map_err(invalid_declarations)? {
             let _turn = PARSER_LOCK.lock().await;
-            let batch = decode_declarations(&batch).map_err(refused)?;
+            let batch = decode_declarations(&batch).map_err(invalid_declarations)?;
             errors.extend(regex_cost_limit_error(&batch));
             documents.extend(batch);
         }
@@ -89,20 +100,25 @@ fn parse_manifest_text(
     }
 }
 
-fn decode_declarations(declarations: &[pb::Declaration]) -> Result<Vec<Manifest>, String> {
+fn decode_declarations(
+    declarations: &[pb::Declaration],
+) -> Result<Vec<Manifest>, DeclarationError> {
     if declarations.len() > MAX_REQUEST_DOCUMENTS {
-        return Err(format!("at most {MAX_REQUEST_DOCUMENTS} are allowed"));
+        return Err(DeclarationError::TooMany { limit: MAX_REQUEST_DOCUMENTS });
     }
     let mut documents = Vec::new();
     for proto in declarations {
         let declaration =
-            Declaration::from_proto(proto.clone()).map_err(|error| error.to_string())?;
+            Declaration::from_proto(proto.clone()).map_err(DeclarationError::Malformed)?;
         documents.push(match declaration {
             Declaration::Zone(zone) => Manifest::Zone(Arc::unwrap_or_clone(zone)),
             Declaration::Service(service) => Manifest::Service(Arc::unwrap_or_clone(service)),
             Declaration::Resource(resource) => {
                 // Its references are followed before any group validates it.
-                resource.validate().map_err(|error| format!("{}: {error}", resource.key()))?;
+                resource.validate().map_err(|error| DeclarationError::InvalidResource {
+                    key: resource.key(),
+                    error,
+                })?;
                 Manifest::Resource(*resource)
             }
         });
@@ -127,6 +143,10 @@ fn duplicate_errors(documents: &[Manifest]) -> Vec<pb::ManifestError> {
         pb::ManifestError { kind: kind.to_owned(), name, ..error }
     });
     errors.collect()
+}
+
+fn invalid_declarations(error: impl std::error::Error) -> Vec<pb::ManifestError> {
+    vec![invalid("declarations", &error.to_string())]
 }
 
 fn invalid(field: &str, problem: &str) -> pb::ManifestError {

@@ -19,6 +19,15 @@ use crate::text_input;
 /// Longest line of an export that is read, in bytes.
 const LINE_BYTES: u64 = 16 << 20;
 
+/// Why a record that a member exported cannot be read.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum RecordDecodeError {
+    #[error("a record has an unknown format")]
+    UnknownFormat,
+    #[error("{0}")]
+    InvalidJson(String),
+}
+
 /// Gives each record that a member exports to `take`. Errors: the member's, or the first of `take`.
 pub(crate) async fn from_member(
     client: &mut Client,
@@ -44,16 +53,19 @@ pub(crate) async fn from_member(
 }
 
 /// Decodes the binary records of a page, or the JSON lines that an older agent sends instead.
-fn decode_page(page: &pb::ExportLogResponse) -> impl Iterator<Item = Result<Record, String>> {
+fn decode_page(
+    page: &pb::ExportLogResponse,
+) -> impl Iterator<Item = Result<Record, RecordDecodeError>> {
     let binary = page.records.iter().map(Vec::as_slice).map(decode_binary);
-    binary.chain(page.lines.lines().map(record_from_json))
+    let json = page.lines.lines().map(record_from_json);
+    binary.chain(json.map(|record| record.map_err(RecordDecodeError::InvalidJson)))
 }
 
 /// Refuses a record with fields of a newer release. It could be misread, yet match its hash.
-fn decode_binary(bytes: &[u8]) -> Result<Record, String> {
+fn decode_binary(bytes: &[u8]) -> Result<Record, RecordDecodeError> {
     Record::from_bytes(bytes)
         .filter(|record| record.as_written(&record.content).version <= LOGIC_VERSION)
-        .ok_or_else(|| "a record has an unknown format".to_owned())
+        .ok_or(RecordDecodeError::UnknownFormat)
 }
 
 /// Gives each record of an export to `take`. Errors: a line is none, or the first of `take`.
@@ -112,7 +124,7 @@ mod tests {
         let lines = include_str!("../../../../../tests/released/9d7a6a0d/audit.jsonl");
         let decode = |lines: &str, records: Vec<Vec<u8>>| {
             let page = pb::ExportLogResponse { lines: lines.to_owned(), records };
-            decode_page(&page).collect::<Result<Vec<Record>, String>>()
+            decode_page(&page).collect::<Result<Vec<Record>, RecordDecodeError>>()
         };
         let expected = decode(lines, Vec::new()).expect("the export is valid");
         assert_eq!(expected.len(), lines.lines().count());

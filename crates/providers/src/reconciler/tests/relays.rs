@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use holdfast_types::AgentId;
 
 use super::*;
-use crate::relay::{Relays, Router, serve_relayed_request};
+use crate::relay::{RelayError, Relays, Router, serve_relayed_request};
 
 /// The provider as each agent finds it. The first agent leads.
 struct Agents([Memory; 3]);
@@ -15,7 +15,7 @@ impl Relays for Agents {
         vec![AgentId(1), AgentId(2)]
     }
 
-    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, String> {
+    async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, RelayError> {
         Ok(serve_relayed_request(&self.0[agent.0 as usize], &request).await.expect("well-formed"))
     }
 }

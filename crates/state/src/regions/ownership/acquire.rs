@@ -87,7 +87,8 @@ impl State {
             .ok_or("the new group cannot read the parcel; run one release on all agents")?;
         if let Some(parent) = self.parent_zone(apex) {
             if let Some(subzone) = content.zone.take() {
-                self.check_subzone_can_merge(parent, &subzone)?;
+                self.check_subzone_can_merge(parent, &subzone)
+                    .map_err(|error| error.to_string())?;
             }
             let key = DeclarationKey::Zone(apex.clone()).to_string();
             content.sets.retain(|(name, _)| *name != key);
