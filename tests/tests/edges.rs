@@ -27,6 +27,7 @@ const EDGES: &[(&str, &str)] = &[
     ("calendar", "state"),
     ("present", "state calendar wire"),
     ("manifest", "state host present seal wire"),
+    ("import", "types ops host manifest present probe"),
     ("console", "state notify oidc calendar client diagnose host present wire manifest"),
     ("notify", "state host"),
     ("oidc", "types notify"),
@@ -47,7 +48,7 @@ const EDGES: &[(&str, &str)] = &[
     ),
     (
         "cli",
-        "state apply audit backup calendar client console diagnose host probe report seal wire notify oidc present gateway manifest",
+        "state apply audit backup calendar client console diagnose host import probe report seal wire notify oidc present gateway manifest",
     ),
     ("apply", "state calendar client host manifest present wire"),
     ("diagnose", "state apply calendar client host manifest present report seal wire"),

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 use holdfast_host::saved::decode_pem_file;
-pub(crate) use holdfast_host::saved::{decode_text_or_keep_bytes, lookalike, read, text};
+pub(crate) use holdfast_host::saved::{decode_text_or_keep_bytes, read, text};
 
 /// The text of a PEM file. Errors: it cannot be read, or `why_not` says what it is instead.
 pub(crate) fn pem(path: &Path, why_not: fn(&[u8]) -> &'static str) -> io::Result<String> {

@@ -1,51 +1,25 @@
 //! `holdfast import`: converts the configuration of another tool to manifests in observe mode.
-//!
-//! ```text
-//! file ─▶ tree with lines ─▶ converter ─▶ drafts ─▶ validation ─▶ manifests
-//!              └─▶ whatever was not consumed ─▶ omissions
-//! ```
 
-mod blackbox;
-mod differences;
-mod draft;
-mod gatus;
-mod gdnsd;
-mod k8gb;
-mod names;
-mod request;
-mod route53;
-#[cfg(test)]
-mod tests;
-mod tree;
-mod vscf;
-mod yaml;
-
-use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use holdfast_host::variables::key_and_value;
+use holdfast_import::{
+    ImportError, Imported, Kind, Omission, Options, Source as Importer, VerdictDifference, import,
+};
 use holdfast_types::DnsName;
 use serde_json::{Value, json};
 
-use self::differences::VerdictDifference;
-use self::draft::Draft;
-use self::names::Names;
-use self::request::Target;
-use self::tree::{Kind, Node, Omission};
 use crate::exit::Exit;
 use crate::failure::Failure;
-use crate::output::{Format, note, shown};
+use crate::manifest::RelativeFileResolver;
+use crate::output::{Format, Page, note, shown};
 use crate::session::{Outcome, Session};
 use crate::{humanize, text_input};
 
 /// Largest input file, in bytes.
 const MAX_BYTES: u64 = 16 << 20;
-/// The zone of services whose input has no DNS names.
-const DEFAULT_ZONE: &str = "imported.internal";
-/// The top-level keys that contain entries.
-const SECTIONS: [&str; 4] = ["endpoints", "external-endpoints", "suites", "modules"];
 
 /// Commands of `import`.
 #[derive(Debug, clap::Subcommand)]
@@ -94,38 +68,34 @@ pub(crate) struct Args {
     exit_code: bool,
 }
 
-#[derive(Debug, Default)]
-struct Imported {
-    zones: Vec<Value>,
-    services: Vec<Value>,
-    omissions: Vec<Omission>,
-    differences: Vec<VerdictDifference>,
-}
-
 /// Prints the manifests, and the omissions on standard error. It contacts no agent.
 pub(crate) fn run(source: &Source, session: &Session) -> Outcome {
-    let (_, args) = source.parts();
+    let (importer, args) = source.parts();
     if session.out.format == Format::Csv {
         return Err(Failure::usage("manifests cannot be printed as csv").next("use -o json"));
     }
     let mut paths = Vec::new();
     for path in &args.files {
         if matches!(source, Source::Gatus(_)) && path.is_dir() {
-            paths.extend(gatus::list_config_files(path)?);
+            paths.extend(list_gatus_files(path)?);
         } else {
             paths.push(path.clone());
         }
     }
     let files: Result<Vec<_>, _> = paths.iter().map(|file| read(file)).collect();
-    let Imported { zones, services, omissions, differences } = import(source, &files?)?;
+    let options =
+        Options { zone: args.zone.clone(), variables: args.set.clone(), no_zone: args.no_zone };
+    let resolver = RelativeFileResolver(Path::new(""));
+    let Imported { zones, services, omissions, differences } =
+        import(&importer, &options, &files?, &resolver).map_err(|error| import_failure(&error))?;
     let manifests: Vec<&Value> = zones.iter().chain(&services).collect();
     if session.out.format == Format::Json {
         let report =
             json!({"manifests": manifests, "omissions": omissions, "differences": differences});
         session.out.json(&report)?;
     } else {
-        let texts: Result<Vec<_>, _> = manifests.into_iter().map(draft::yaml).collect();
-        session.out.raw(&texts.map_err(Failure::error)?.join("---\n"))?;
+        let texts: Result<Vec<_>, _> = manifests.into_iter().map(yaml).collect();
+        session.out.raw(&texts?.join("---\n"))?;
         for Omission { file, line, key, kind, reason } in &omissions {
             let kind = format!("{kind:?}").to_ascii_lowercase();
             note(&shown(&format!("{file}:{line}: {kind}: {key}: {reason}")));
@@ -171,156 +141,62 @@ fn read(path: &Path) -> Result<(String, String), Failure> {
     Ok((name, text))
 }
 
-impl Source {
-    fn parts(&self) -> (&'static str, &Args) {
-        match self {
-            Self::Gatus(args) => ("gatus", args),
-            Self::Blackbox { args, .. } => ("blackbox", args),
-            Self::Gdnsd(args) => ("gdnsd", args),
-            Self::Route53(args) => ("route53", args),
-            Self::K8gb(args) => ("k8gb", args),
-        }
-    }
-
-    fn parse(&self, text: &str) -> Result<Vec<Node>, String> {
-        let values = &self.parts().1.set;
-        let fill = |text: &str| {
-            values.iter().rfold(text.to_owned(), |text, (key, value)| {
-                text.replace(&format!("${{{key}}}"), value)
-            })
+/// Returns the files that Gatus reads from a directory, in its order.
+fn list_gatus_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let mut files = Vec::new();
+    let mut pending = vec![directory.to_owned()];
+    while let Some(current) = pending.pop() {
+        let unreadable = |error: std::io::Error| {
+            Failure::error(format!("cannot read {}: {error}", current.display()))
+                .next("check its permissions")
         };
-        match self {
-            Self::Gdnsd(_) => vscf::parse(&fill(text)),
-            Self::Gatus(_) => yaml::parse(text, &|text| gatus::expand(text, values)),
-            _ => yaml::parse(text, &fill),
-        }
-    }
-}
-
-/// Each source, with the top-level keys of which its input has one.
-const MARKERS: [(&str, &[&str]); 5] = [
-    ("gatus", &["endpoints", "external-endpoints", "suites"]),
-    ("blackbox", &["modules"]),
-    ("gdnsd", &["plugins"]),
-    ("route53", &["ResourceRecordSets"]),
-    ("k8gb", &["kind: Gslb"]),
-];
-
-fn has_kind(document: &Node, kind: &str) -> bool {
-    k8gb::objects(document).iter().any(|object| k8gb::kind(object) == Some(kind))
-}
-
-fn is_of(document: &Node, keys: &[&str]) -> bool {
-    keys.iter().any(|key| match key.strip_prefix("kind: ") {
-        Some(kind) => has_kind(document, kind),
-        None => document.children().iter().any(|child| child.key == *key),
-    })
-}
-
-/// Returns the next step for an input that is not of the chosen source.
-fn advice(chosen: &str, files: &[(String, String)]) -> String {
-    let parsed =
-        files.iter().flat_map(|(_, text)| [yaml::parse(text, &str::to_owned), vscf::parse(text)]);
-    let documents: Vec<Node> = parsed.flatten().flatten().collect();
-    let mut others = MARKERS.iter().filter(|(source, _)| *source != chosen);
-    match others.find(|(_, keys)| documents.iter().any(|document| is_of(document, keys))) {
-        Some((source, _)) => format!("it looks like input for `holdfast import {source}`"),
-        None if documents.iter().any(|document| has_kind(document, "ConfigMap")) => {
-            "it is a ConfigMap; import the file under its `data` key".into()
-        }
-        None => format!("correct the file, or see `holdfast import {chosen} --help`"),
-    }
-}
-
-/// Converts files, each given by its name and its text.
-fn import(source: &Source, files: &[(String, String)]) -> Result<Imported, Failure> {
-    let (chosen, args) = source.parts();
-    let mut trees = Vec::new();
-    for (name, text) in files {
-        let documents = source.parse(text).map_err(|why| {
-            Failure::error(format!("cannot parse {name}: {why}")).next(advice(chosen, files))
-        })?;
-        trees.extend(documents.into_iter().map(|document| (name, document)));
-    }
-    let documents: Vec<&Node> = trees.iter().map(|(_, document)| document).collect();
-    let keys = MARKERS.iter().find(|(name, _)| *name == chosen).map_or(&[][..], |(_, keys)| keys);
-    if !documents.iter().any(|document| is_of(document, keys)) {
-        let message = format!("this is not {chosen} input: it has no `{}`", keys.join("` or `"));
-        return Err(Failure::error(message).next(advice(chosen, files)));
-    }
-    let drafts = match source {
-        Source::Gatus(_) => gatus::convert(&documents),
-        Source::Blackbox { target, module, scrape_timeout, .. } => {
-            let limit = scrape_timeout.map(blackbox::max_probe_timeout).transpose()?;
-            let targets: Result<Vec<_>, _> = target.iter().map(|it| Target::parse(it)).collect();
-            let targets = targets.map_err(|why| {
-                Failure::usage(format!("invalid --target: {why}"))
-                    .next("write a URL, or HOST[:PORT]")
-            })?;
-            blackbox::convert(&documents, &targets, module, limit)
-                .map_err(|why| Failure::usage(why).next("correct --module, or omit it"))?
-        }
-        Source::Gdnsd(_) => gdnsd::convert(&documents),
-        Source::Route53(_) => route53::convert(&documents),
-        Source::K8gb(_) => k8gb::convert(&documents),
-    };
-    let mut imported = assemble(&drafts, args, &route53::zones(&documents))?;
-    imported.differences = differences::find(source, &imported.services);
-    for (file, document) in &trees {
-        let mut omissions = Vec::new();
-        document.omissions(file, "", &mut omissions);
-        omissions.sort_by_key(|one| one.line);
-        imported.omissions.extend(omissions);
-    }
-    Ok(imported)
-}
-
-/// Returns the zone of a service: `--zone`, its hosted zone, or the parent of its name.
-fn zone_of(draft: &Draft<'_>, args: &Args, hosted: &[DnsName]) -> DnsName {
-    let of_host = |host: &DnsName| {
-        let containing = hosted.iter().filter(|zone| host.is_within(zone));
-        let parent = host.parent().filter(|parent| parent.as_str().contains('.'));
-        containing.max_by_key(|zone| zone.wire_len()).cloned().or(parent).unwrap_or(host.clone())
-    };
-    let zone = args.zone.clone().or_else(|| draft.host.as_ref().map(of_host));
-    zone.unwrap_or_else(|| DnsName::host(DEFAULT_ZONE).expect("a valid name"))
-}
-
-/// Names and validates the drafts, and adds the zones that the valid ones need.
-fn assemble(drafts: &[Draft<'_>], args: &Args, hosted: &[DnsName]) -> Result<Imported, Failure> {
-    let (mut imported, mut names, mut zones) =
-        (Imported::default(), Names::default(), BTreeSet::new());
-    for draft in drafts {
-        let (name, zone) = (names.unique(&draft.name), zone_of(draft, args, hosted));
-        let kept = draft.host.clone().filter(|host| host.is_within(&zone));
-        if draft.host.is_some() && kept.is_none() {
-            draft.origins[0]
-                .change(format!("its name is outside --zone, so it is imported as {name}.{zone}"));
-        }
-        let host = kept.map_or_else(|| zone.child(&name), Ok).map_err(|error| error.to_string());
-        let service = match host.and_then(|host| draft.manifest(&name, &host)) {
-            Ok(service) => service,
-            Err(why) => {
-                let why = format!("service {name} would be invalid: {why}");
-                draft.origins.iter().for_each(|origin| origin.skip(&why));
+        for entry in std::fs::read_dir(&current).map_err(unreadable)? {
+            let entry = entry.map_err(unreadable)?;
+            let path = entry.path();
+            // A mounted ConfigMap has a second copy of each file below such a name.
+            if entry.file_name().to_string_lossy().contains("..") {
                 continue;
             }
-        };
-        draft.origins.iter().for_each(|origin| origin.set_imported());
-        for key in tree::variables(&service.to_string()) {
-            draft.origins[0].remark(Kind::Note, format!("apply it with --set {key}=VALUE"));
+            if entry.file_type().map_err(unreadable)?.is_dir() {
+                pending.push(path);
+            } else if path.extension().is_some_and(|it| it == "yaml" || it == "yml") {
+                files.push(path);
+            }
         }
-        imported.services.push(service);
-        zones.insert(zone);
     }
-    for zone in zones.into_iter().filter(|_| !args.no_zone) {
-        let document = json!({"apiVersion": "holdfast/v1", "kind": "Zone",
-            "metadata": {"name": zone.as_str()},
-            "spec": {"name_servers": [{"name": "ns.holdfast.invalid."}]}});
-        draft::validate(&document).map_err(|why| {
-            Failure::usage(format!("cannot define zone {zone}: {why}")).next("pass another --zone")
-        })?;
-        imported.zones.push(document);
+    if files.is_empty() {
+        let message = format!("{} has no .yaml or .yml file", directory.display());
+        return Err(Failure::error(message).next("name the files, or another directory"));
     }
-    Ok(imported)
+    files.sort();
+    Ok(files)
+}
+
+fn yaml(manifest: &Value) -> Result<String, Failure> {
+    Page::new(manifest.clone()).render(Format::Yaml, false)
+}
+
+fn import_failure(error: &ImportError) -> Failure {
+    let message = error.to_string();
+    let failure = if error.is_usage() { Failure::usage(message) } else { Failure::error(message) };
+    failure.next(error.next_step())
+}
+
+impl Source {
+    fn parts(&self) -> (Importer, &Args) {
+        match self {
+            Self::Gatus(args) => (Importer::Gatus, args),
+            Self::Blackbox { args, target, module, scrape_timeout } => {
+                let importer = Importer::Blackbox {
+                    targets: target.clone(),
+                    modules: module.clone(),
+                    scrape_timeout: *scrape_timeout,
+                };
+                (importer, args)
+            }
+            Self::Gdnsd(args) => (Importer::Gdnsd, args),
+            Self::Route53(args) => (Importer::Route53, args),
+            Self::K8gb(args) => (Importer::K8gb, args),
+        }
+    }
 }

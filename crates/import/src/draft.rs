@@ -1,16 +1,16 @@
 //! A service as a converter describes it, and its validation as a manifest.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
+use holdfast_manifest::json::pretty;
+use holdfast_manifest::{Format, Manifest, ManifestError, Resolver};
 use holdfast_types::DnsName;
+use holdfast_types::control_chars::changes_direction;
 use holdfast_types::spec::Metadata;
 use serde_json::{Value, json};
 
 use super::names::Names;
 use super::tree::Node;
-use crate::manifest::{self, Manifest, ManifestError};
-use crate::output::{Format, Page};
 
 /// Total weight of the endpoints of a pool; most pool sizes divide it.
 const POOL_SHARES: usize = 60;
@@ -49,11 +49,6 @@ pub(super) fn set(map: &mut Value, key: &str, value: Option<impl Into<Value>>) {
 pub(super) fn address(host: &str, port: u16) -> String {
     let host = host.trim_end_matches('.');
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
-}
-
-pub(super) fn yaml(document: &Value) -> Result<String, String> {
-    let text = Page::new(document.clone()).render(Format::Yaml, false);
-    text.map_err(|failure| failure.message().to_owned())
 }
 
 impl<'a> Draft<'a> {
@@ -134,7 +129,12 @@ impl<'a> Draft<'a> {
     }
 
     /// Returns the manifest. Errors: why `apply` would refuse it.
-    pub(super) fn manifest(&self, name: &str, host: &DnsName) -> Result<Value, String> {
+    pub(super) fn manifest(
+        &self,
+        name: &str,
+        host: &DnsName,
+        resolver: &dyn Resolver,
+    ) -> Result<Value, String> {
         let mut document = json!({"apiVersion": "holdfast/v1", "kind": "Service",
             "metadata": self.metadata, "spec": self.spec});
         document["metadata"]["name"] = name.into();
@@ -144,7 +144,7 @@ impl<'a> Draft<'a> {
         // These keys are variables here, so their certificates cannot be checked yet.
         let mut known = document.clone();
         remove(&mut known, &|key, _| matches!(key, "ca_pem" | "client_pem"));
-        validate(&known).map(|()| document)
+        validate(&known, resolver).map(|()| document)
     }
 }
 
@@ -160,9 +160,11 @@ fn remove(value: &mut Value, is_unwanted: &dyn Fn(&str, &Value) -> bool) {
 }
 
 /// Validates a document as the client and the agents do. Errors: the reason, without any value.
-pub(super) fn validate(document: &Value) -> Result<(), String> {
-    let text = yaml(document)?;
-    let parsed = manifest::parse(&text, manifest::Format::Yaml, Path::new(""));
+pub(super) fn validate(document: &Value, resolver: &dyn Resolver) -> Result<(), String> {
+    let text = serde_saphyr::to_string(document).map_err(|error| error.to_string())?;
+    // Validate the text that is printed: only JSON escapes these characters.
+    let text = if text.contains(changes_direction) { pretty(document) } else { text };
+    let parsed = holdfast_manifest::parse(&text, Format::Yaml, resolver);
     let manifests = parsed.map_err(|error| match error {
         ManifestError::Impossible { error, .. } => error.to_string(),
         // The parser would quote the value, which may be a secret.

@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
+use holdfast_manifest::duration;
 use serde_json::{Value, json};
 
-use super::super::draft::{push, set};
-use super::super::request::{Target, assert, literal, pointer};
-use super::super::tree::{Kind, Node, parse_go_duration};
 use super::{Context, fill};
-use crate::manifest::duration;
+use crate::draft::{push, set};
+use crate::request::{Target, assert, literal, pointer};
+use crate::tree::{Kind, Node, parse_go_duration};
 
 const DAY: u128 = 86_400_000;
 /// The operators, in the order in which Gatus looks for them.

@@ -2,20 +2,41 @@
 
 mod meaning;
 
-use clap::Parser as _;
+use holdfast_host::variables::key_and_value;
+use holdfast_manifest::NoFiles;
 
 use super::*;
 
-#[derive(clap::Parser)]
-struct Line {
-    #[command(subcommand)]
-    source: Source,
-}
-
-fn try_import(line: &str, texts: &[&str]) -> Result<Imported, Failure> {
-    let words = ["import"].into_iter().chain(line.split(' ')).chain(["-"]);
+/// Imports texts with a source and options that are written as on the command line.
+fn try_import(line: &str, texts: &[&str]) -> Result<Imported, ImportError> {
+    let words: Vec<&str> = line.split(' ').collect();
+    let values = |flag: &str| -> Vec<String> {
+        words.windows(2).filter(|pair| pair[0] == flag).map(|pair| pair[1].to_owned()).collect()
+    };
+    let source = match words[0] {
+        "gatus" => Source::Gatus,
+        "blackbox" => Source::Blackbox {
+            targets: values("--target"),
+            modules: values("--module"),
+            scrape_timeout: values("--scrape-timeout")
+                .first()
+                .map(|text| tree::parse_go_duration(text).expect("a duration")),
+        },
+        "gdnsd" => Source::Gdnsd,
+        "route53" => Source::Route53,
+        "k8gb" => Source::K8gb,
+        other => panic!("unknown source {other}"),
+    };
+    let options = Options {
+        zone: values("--zone").first().map(|name| DnsName::host(name).expect("a zone")),
+        variables: values("--set")
+            .iter()
+            .map(|pair| key_and_value(pair).expect("KEY=VALUE"))
+            .collect(),
+        no_zone: words.contains(&"--no-zone"),
+    };
     let files = texts.iter().zip(1..).map(|(text, n)| (format!("f{n}"), (*text).to_owned()));
-    import(&Line::parse_from(words).source, &files.collect::<Vec<_>>())
+    import(&source, &options, &files.collect::<Vec<_>>(), &NoFiles)
 }
 
 fn imported(line: &str, texts: &[&str]) -> Imported {
@@ -318,7 +339,7 @@ fn blackbox_modules_and_targets_can_be_chosen() {
     assert_eq!(all.spec("soa")["pools"][0]["endpoints"][0]["address"], "target.invalid:53");
     assert_eq!(all.listed(), ["f1:20 Note modules.soa"]);
     let failure = try_import("blackbox --module x", &[BLACKBOX]).expect_err("it is absent");
-    assert_eq!(failure.message(), "there is no module x; the input has api, chat, soa, local");
+    assert_eq!(failure.to_string(), "there is no module x; the input has api, chat, soa, local");
 }
 
 const GDNSD: &str = r#"options => { listen => 192.0.2.53 } ; a comment
@@ -514,7 +535,7 @@ fn input_that_cannot_be_used_is_refused_with_the_cause() {
         ("gdnsd", &format!("a = {}", "[".repeat(70)), "nested too deeply", "correct"),
     ] {
         let failure = try_import(source, &[text]).expect_err(message);
-        assert!(failure.message().contains(message), "{failure}");
-        assert!(failure.next_step().is_some_and(|step| step.contains(next)), "{failure}");
+        assert!(failure.to_string().contains(message), "{failure}");
+        assert!(failure.next_step().contains(next), "{failure}");
     }
 }

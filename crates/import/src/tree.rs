@@ -8,9 +8,8 @@ use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
+use holdfast_manifest::{duration, keys_in};
 use serde::Serialize;
-
-use crate::manifest::{duration, keys_in};
 
 /// Deepest nesting of an input.
 pub(super) const MAX_DEPTH: usize = 64;
@@ -41,7 +40,7 @@ pub(super) enum Content {
 /// How the manifests differ from a part of the input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Kind {
+pub enum Kind {
     /// The entry has no service.
     Skipped,
     /// The key has no effect on the manifests.
@@ -54,12 +53,12 @@ pub(super) enum Kind {
 
 /// One line of the report.
 #[derive(Debug, Serialize)]
-pub(super) struct Omission {
-    pub(super) file: String,
-    pub(super) line: usize,
-    pub(super) key: String,
-    pub(super) kind: Kind,
-    pub(super) reason: String,
+pub struct Omission {
+    pub file: String,
+    pub line: usize,
+    pub key: String,
+    pub kind: Kind,
+    pub reason: String,
 }
 
 /// Returns the variables of a text. `${1}` is not one, but a group of a regular expression.

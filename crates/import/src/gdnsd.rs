@@ -1,5 +1,6 @@
 //! Converts the configuration of gdnsd: one service for each resource.
 
+mod error;
 mod geoip;
 mod layout;
 
@@ -8,6 +9,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use self::error::ResourceError;
 use self::layout::{GeoRule, Member, PLUGINS, PoolOrder, ResourceLayout, plugin_resources};
 use super::draft::{Draft, address};
 use super::names::{Names, slug};
@@ -32,7 +34,7 @@ pub(super) fn convert<'a>(documents: &[&'a Node]) -> Vec<Draft<'a>> {
         }
         for resource in resources {
             let draft = service(plugin, resource, &plugins, &types);
-            drafts.extend(draft.map_err(|why| resource.skip(why)).ok());
+            drafts.extend(draft.map_err(|why| resource.skip(why.to_string())).ok());
         }
     }
     drafts
@@ -43,11 +45,11 @@ fn service<'a>(
     resource: &'a Node,
     plugins: &[&'a Node],
     types: &[&Node],
-) -> Result<Draft<'a>, String> {
+) -> Result<Draft<'a>, ResourceError> {
     let mut layout = ResourceLayout::new(plugins);
     let order = layout.add(&plugin.key, &[resource, plugin], "")?;
     if order.default.is_empty() {
-        return Err("it has no datacenters".into());
+        return Err(ResourceError::NoDatacenters);
     }
     let mut draft = Draft::new(resource, &resource.key);
     draft.spec["checks"] = convert_checks(resource, &layout, types)?.into();
@@ -113,7 +115,7 @@ fn convert_checks(
     resource: &Node,
     layout: &ResourceLayout<'_>,
     types: &[&Node],
-) -> Result<Vec<Value>, String> {
+) -> Result<Vec<Value>, ResourceError> {
     let Some((_, names)) = layout.monitors.iter().find(|(_, names)| !names.is_empty()) else {
         resource.change(
             "it is not monitored, but every service needs a check, so TCP port 80 is probed",
@@ -127,16 +129,16 @@ fn convert_checks(
         ));
     }
     if layout.monitors.iter().any(|(_, own)| own.contains(&"down")) {
-        return Err("it has addresses of service type down; remove them, or monitor them".into());
+        return Err(ResourceError::DownServiceType);
     }
     let checks = names.iter().map(|name| {
         let definition = types.iter().find(|definition| definition.key == *name);
-        check(definition.ok_or_else(|| format!("service type {name} is not defined"))?)
+        check(definition.ok_or_else(|| ResourceError::UndefinedServiceType((*name).to_owned()))?)
     });
     checks.collect()
 }
 
-fn check(definition: &Node) -> Result<Value, String> {
+fn check(definition: &Node) -> Result<Value, ResourceError> {
     let name = slug(&definition.key);
     let port = || definition.number::<u16>("port");
     let mut check = match definition.at("plugin").and_then(Node::peek) {
@@ -152,10 +154,7 @@ fn check(definition: &Node) -> Result<Value, String> {
             definition.omit_key("cmd", &format!("define [probe.commands.{name}] on each agent"));
             json!({"name": name, "type": "command", "command": name, "fail_on_warning": true})
         }
-        _ => {
-            let name = &definition.key;
-            return Err(format!("service type {name} is not http_status, tcp_connect or extmon"));
-        }
+        _ => return Err(ResourceError::UnsupportedServiceType(definition.key.clone())),
     };
     definition.ignore(&["plugin"]);
     let seconds = |key| definition.number(key).map(|it: u8| Duration::from_secs(it.into()));

@@ -3,9 +3,9 @@
 mod conditions;
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use holdfast_manifest::duration;
 use serde_json::{Value, json};
 
 use self::conditions::Implied;
@@ -13,8 +13,6 @@ use super::draft::{Draft, push, set};
 use super::names::Names;
 use super::request::{self, LONG_TIMEOUT, REDIRECTS, Target, header};
 use super::tree::{Kind, Node};
-use crate::failure::Failure;
-use crate::manifest::duration;
 
 const INTERVAL: Duration = Duration::from_secs(60);
 const MAX_INTERVAL: Duration = Duration::from_secs(86_400);
@@ -33,37 +31,6 @@ type Converted = Result<(String, Vec<Value>), &'static str>;
 type Converter = fn(&Node) -> Converted;
 /// The keys of a suite's context, each with the text that replaces it.
 type Context<'a> = [(&'a str, String)];
-
-/// Returns the files that Gatus reads from a directory, in its order.
-pub(super) fn list_config_files(directory: &Path) -> Result<Vec<PathBuf>, Failure> {
-    let mut files = Vec::new();
-    let mut pending = vec![directory.to_owned()];
-    while let Some(current) = pending.pop() {
-        let unreadable = |error: std::io::Error| {
-            Failure::error(format!("cannot read {}: {error}", current.display()))
-                .next("check its permissions")
-        };
-        for entry in std::fs::read_dir(&current).map_err(unreadable)? {
-            let entry = entry.map_err(unreadable)?;
-            let path = entry.path();
-            // A mounted ConfigMap has a second copy of each file below such a name.
-            if entry.file_name().to_string_lossy().contains("..") {
-                continue;
-            }
-            if entry.file_type().map_err(unreadable)?.is_dir() {
-                pending.push(path);
-            } else if path.extension().is_some_and(|it| it == "yaml" || it == "yml") {
-                files.push(path);
-            }
-        }
-    }
-    if files.is_empty() {
-        let message = format!("{} has no .yaml or .yml file", directory.display());
-        return Err(Failure::error(message).next("name the files, or another directory"));
-    }
-    files.sort();
-    Ok(files)
-}
 
 /// Replaces `$$`, `$KEY` and `${KEY}` as Gatus does. A key without a value becomes `${KEY}`.
 pub(super) fn expand(text: &str, values: &[(String, String)]) -> String {

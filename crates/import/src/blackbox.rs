@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use holdfast_manifest::keys_in;
 use holdfast_ops::go_pattern::GoPattern;
 use serde_json::{Value, json};
 
+use super::ImportError;
 use super::draft::{Draft, push, set};
 use super::request::{self, REDIRECTS, Target, assert, file_variable, header, literal};
 use super::tree::{Content, Kind, Node, variables};
-use crate::failure::Failure;
-use crate::manifest::keys_in;
 
 /// The target of every module if there is no `--target`.
 const PLACEHOLDER: &str = "target.invalid";
@@ -27,11 +27,11 @@ const TIMEOUT_OFFSET: Duration = Duration::from_millis(500);
 const PROBERS: [&str; 7] = ["http", "tcp", "dns", "icmp", "grpc", "websocket", "unix"];
 
 /// Returns the longest time that the exporter gives a probe under this scrape timeout.
-pub(super) fn max_probe_timeout(scrape_timeout: Duration) -> Result<Duration, Failure> {
-    scrape_timeout.checked_sub(TIMEOUT_OFFSET).filter(|limit| !limit.is_zero()).ok_or_else(|| {
-        Failure::usage("--scrape-timeout leaves no time for a probe: the exporter subtracts 500ms")
-            .next("pass a longer one, such as 10s")
-    })
+pub(super) fn max_probe_timeout(scrape_timeout: Duration) -> Result<Duration, ImportError> {
+    scrape_timeout
+        .checked_sub(TIMEOUT_OFFSET)
+        .filter(|limit| !limit.is_zero())
+        .ok_or(ImportError::ScrapeTimeoutTooShort)
 }
 
 /// Converts the modules in `wanted`, or all if it is empty. Errors: one does not exist.
@@ -40,12 +40,12 @@ pub(super) fn convert<'a>(
     targets: &[Target],
     wanted: &[String],
     limit: Option<Duration>,
-) -> Result<Vec<Draft<'a>>, String> {
+) -> Result<Vec<Draft<'a>>, ImportError> {
     let modules = || documents.iter().flat_map(|document| document.entries("modules"));
     if let Some(name) = wanted.iter().find(|name| modules().all(|module| module.key != **name)) {
         let known: Vec<&str> = modules().map(|module| module.key.as_str()).collect();
-        let known = crate::humanize::first(&known, 20);
-        return Err(format!("there is no module {name}; the input has {known}"));
+        let known = holdfast_present::humanize::first(&known, 20);
+        return Err(ImportError::UnknownModule { name: name.clone(), known });
     }
     let mut drafts = Vec::new();
     for module in modules() {
@@ -53,7 +53,8 @@ pub(super) fn convert<'a>(
             module.consume();
             continue;
         }
-        let placeholder = targets.is_empty().then(|| placeholder(module)).transpose()?;
+        let placeholder = targets.is_empty().then(|| placeholder(module));
+        let placeholder = placeholder.transpose().map_err(ImportError::InvalidTarget)?;
         for target in targets.iter().chain(&placeholder) {
             let host = if targets.len() > 1 { target.host.as_str() } else { "" };
             match service(module, target.clone(), &format!("{} {host}", module.key), limit) {

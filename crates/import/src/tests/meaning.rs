@@ -119,7 +119,7 @@ fn durations_are_read_as_in_go() {
         [("1.5m", 90, 0), ("0s", 60, 0), ("48h", 86_400, 1), ("-1.5m", 60, 1)]
     {
         let all = gatus(&json!({"name": "a", "url": "http://a.test", "interval": given}));
-        let expected = crate::manifest::duration::format(Duration::from_secs(seconds));
+        let expected = holdfast_manifest::duration::format(Duration::from_secs(seconds));
         assert_eq!(all.check("a")["interval"], expected, "{given}");
         assert_eq!(all.omissions.len(), listed, "{all:?}");
     }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::tree::{Kind, Node};
 use super::layout::{GeoRule, PoolOrder};
+use crate::tree::{Kind, Node};
 
 /// The keys of `match`, from the most specific, because the first matching rule wins.
 const KEYS: [&str; 4] = ["cidr", "subdivision", "country", "continent"];

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::super::tree::Node;
+use super::error::ResourceError;
 use super::geoip;
+use crate::tree::Node;
 
 /// The plugins whose resources are converted.
 pub(super) const PLUGINS: [&str; 5] = ["simplefo", "multifo", "weighted", "metafo", "geoip"];
@@ -86,12 +87,12 @@ impl<'a> ResourceLayout<'a> {
         plugin: &str,
         scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<PoolOrder, String> {
+    ) -> Result<PoolOrder, ResourceError> {
         match plugin {
             "metafo" => self.add_metafo_resource(scope, prefix),
             "geoip" => self.add_geoip_resource(scope, prefix),
             _ if PLUGINS.contains(&plugin) => self.add_addresses(plugin, scope, prefix),
-            _ => Err(format!("the plugin {plugin} is not converted")),
+            _ => Err(ResourceError::UnsupportedPlugin(plugin.to_owned())),
         }
     }
 
@@ -99,7 +100,7 @@ impl<'a> ResourceLayout<'a> {
         &mut self,
         scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<PoolOrder, String> {
+    ) -> Result<PoolOrder, ResourceError> {
         let mut names = owner(scope, "datacenters").texts("datacenters");
         if owner(scope, "skip_first").flag("skip_first") == Some(true) && names.len() > 1 {
             names.remove(0);
@@ -108,7 +109,7 @@ impl<'a> ResourceLayout<'a> {
         for name in names {
             let next = self.add_datacenter("metafo", scope, prefix, name)?;
             if !order.rules.is_empty() && !next.rules.is_empty() {
-                return Err("it refers to several geoip resources".into());
+                return Err(ResourceError::SeveralGeoipResources);
             }
             order.rules.iter_mut().for_each(|rule| rule.pools.extend_from_slice(&next.default));
             for rule in next.rules {
@@ -124,10 +125,10 @@ impl<'a> ResourceLayout<'a> {
         &mut self,
         scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<PoolOrder, String> {
-        let name = owner(scope, "map").text("map").ok_or("the geoip resource has no map")?;
+    ) -> Result<PoolOrder, ResourceError> {
+        let name = owner(scope, "map").text("map").ok_or(ResourceError::NoMap)?;
         let map = owner(scope, "maps").entries("maps").iter().find(|map| map.key == name);
-        let map = map.ok_or_else(|| format!("map {name} is not defined"))?;
+        let map = map.ok_or_else(|| ResourceError::UndefinedMap(name.to_owned()))?;
         let is_set = |key: &str| owner(scope, key).flag(key) == Some(true);
         let may_lack = is_set("undefined_datacenters_ok");
         let mut pools = BTreeMap::new();
@@ -137,7 +138,7 @@ impl<'a> ResourceLayout<'a> {
             }
             let order = self.add_datacenter("geoip", scope, prefix, name)?;
             if !order.rules.is_empty() {
-                return Err("it refers to another geoip resource".into());
+                return Err(ResourceError::NestedGeoipResource);
             }
             pools.insert(name, order.default);
         }
@@ -154,14 +155,13 @@ impl<'a> ResourceLayout<'a> {
         scope: &OptionScope<'a>,
         prefix: &str,
         name: &str,
-    ) -> Result<PoolOrder, String> {
+    ) -> Result<PoolOrder, ResourceError> {
         self.datacenters += 1;
         if self.datacenters > MAX_DATACENTERS {
-            return Err(format!(
-                "it refers to itself, or has more than {MAX_DATACENTERS} datacenters"
-            ));
+            return Err(ResourceError::TooManyDatacenters(MAX_DATACENTERS));
         }
-        let node = find_datacenter(scope, name).ok_or_else(|| format!("its dcmap lacks {name}"))?;
+        let node = find_datacenter(scope, name)
+            .ok_or_else(|| ResourceError::MissingDatacenter(name.to_owned()))?;
         let scope = nested_scope(node, scope);
         let prefix = nested_name(prefix, name);
         let inherited = owner(&scope, "plugin").text("plugin").filter(|plugin| *plugin != parent);
@@ -169,7 +169,7 @@ impl<'a> ResourceLayout<'a> {
         let Some(reference) = node.value().filter(|text| text.starts_with(['%', '!'])) else {
             return self.add(if node.is_map() { inherited } else { "multifo" }, &scope, &prefix);
         };
-        let unknown = || format!("datacenter {name} refers to a resource that is not defined");
+        let unknown = || ResourceError::UndefinedResource(name.to_owned());
         let (plugin, resource) = reference.split_once('!').ok_or_else(unknown)?;
         let plugin = plugin.strip_prefix('%').unwrap_or(inherited);
         let plugin =
@@ -183,7 +183,7 @@ impl<'a> ResourceLayout<'a> {
         plugin: &str,
         scope: &OptionScope<'a>,
         prefix: &str,
-    ) -> Result<PoolOrder, String> {
+    ) -> Result<PoolOrder, ResourceError> {
         let resource = scope[0];
         let start = self.members.len();
         let mut families: Vec<&Node> =
@@ -207,7 +207,7 @@ impl<'a> ResourceLayout<'a> {
         }
         let added = &self.members[start..];
         if added.is_empty() {
-            return Err("it has no addresses".into());
+            return Err(ResourceError::NoAddresses);
         }
         if !prefix.is_empty() && plugin != "simplefo" {
             self.min_up.insert(prefix.to_owned(), min_healthy_addresses(scope, added));
@@ -222,11 +222,11 @@ impl<'a> ResourceLayout<'a> {
         plugin: &str,
         family: &'a Node,
         prefix: &str,
-    ) -> Result<(), String> {
+    ) -> Result<(), ResourceError> {
         let pool = |own: &str| String::from(if prefix.is_empty() { own } else { prefix });
         if plugin == "simplefo" {
             for role in ["primary", "secondary"] {
-                let node = family.at(role).ok_or("it needs a primary and a secondary address")?;
+                let node = family.at(role).ok_or(ResourceError::IncompletePair)?;
                 self.add_pool_member(nested_name(prefix, role), prefix, node)?;
             }
             return Ok(());
@@ -252,12 +252,12 @@ impl<'a> ResourceLayout<'a> {
         pool: String,
         prefix: &str,
         node: &'a Node,
-    ) -> Result<(), String> {
+    ) -> Result<(), ResourceError> {
         let (host, weight) = match node.children() {
             [host, weight] => (host.value(), weight.as_number()),
             _ => (node.value(), None),
         };
-        let host = host.ok_or("expected an address, or [ADDRESS, WEIGHT]")?;
+        let host = host.ok_or(ResourceError::InvalidAddress)?;
         if !host.ends_with('.') && host.parse::<std::net::IpAddr>().is_err() {
             node.change(
                 "a name without a trailing dot is treated as fully qualified; append its zone",

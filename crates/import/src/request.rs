@@ -4,13 +4,13 @@ use std::net::Ipv6Addr;
 use std::path::Path;
 use std::time::Duration;
 
+use holdfast_manifest::duration;
 use holdfast_types::spec::Address;
 use serde_json::{Value, json};
 
 use super::draft::{address, push};
 use super::names::{ascii_host, slug};
 use super::tree::{Kind, Node};
-use crate::manifest::duration;
 
 /// Redirects that Go's HTTP client follows.
 pub(super) const REDIRECTS: u8 = 10;

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_host::saved;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle, StrInput};
 
 use super::tree::{Content, MAX_DEPTH, NO_BREAK_SPACES, Node};
-use crate::{manifest, text_input};
 
 /// Most memory of a tree with its aliases expanded, in bytes.
 const MAX_EXPANDED: usize = 256 << 20;
@@ -23,7 +23,7 @@ struct Reader<'a> {
 
 /// Returns the documents that are not empty. Errors: the line, and what is wrong there.
 pub(super) fn parse(text: &str, expand: &dyn Fn(&str) -> String) -> Result<Vec<Node>, String> {
-    let text = manifest::marked(text);
+    let text = holdfast_manifest::marked(text);
     let mut reader = Reader {
         parser: Parser::new_from_str(&text),
         expand,
@@ -33,9 +33,9 @@ pub(super) fn parse(text: &str, expand: &dyn Fn(&str) -> String) -> Result<Vec<N
         size: 0,
     };
     reader.documents().map_err(|(line, problem)| {
-        let odd = text.lines().nth(line.saturating_sub(1)).and_then(text_input::lookalike);
+        let odd = text.lines().nth(line.saturating_sub(1)).and_then(saved::lookalike);
         let odd = odd.map(|what| format!("; the line has {what}")).or_else(|| {
-            let (line, what) = holdfast_host::saved::find_yaml_lookalike_character(&text)?;
+            let (line, what) = saved::find_yaml_lookalike_character(&text)?;
             Some(format!("; line {line} has {what}"))
         });
         let odd = odd.unwrap_or_default();

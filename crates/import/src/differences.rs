@@ -10,9 +10,9 @@ use super::Source;
 
 /// A case in which Holdfast can reach another verdict than the source.
 #[derive(Debug, Serialize)]
-pub(super) struct VerdictDifference {
-    pub(super) services: Vec<String>,
-    pub(super) reason: &'static str,
+pub struct VerdictDifference {
+    pub services: Vec<String>,
+    pub reason: &'static str,
 }
 
 struct VerdictDifferenceRule {
@@ -137,10 +137,10 @@ const GDNSD: &[VerdictDifferenceRule] = &[VerdictDifferenceRule {
 /// Returns the differences that can affect at least one of these Service manifests.
 pub(super) fn find(source: &Source, manifests: &[Value]) -> Vec<VerdictDifference> {
     let specific: &[VerdictDifferenceRule] = match source {
-        Source::Gatus(_) => GATUS,
+        Source::Gatus => GATUS,
         Source::Blackbox { .. } => BLACKBOX,
-        Source::Gdnsd(_) => GDNSD,
-        Source::Route53(_) | Source::K8gb(_) => &[],
+        Source::Gdnsd => GDNSD,
+        Source::Route53 | Source::K8gb => &[],
     };
     let assumption = matches!(source, Source::Blackbox { scrape_timeout: None, .. })
         .then_some(ASSUMED_SCRAPE_TIMEOUT);
