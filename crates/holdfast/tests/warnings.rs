@@ -141,7 +141,8 @@ fn doctor_warns_of_a_missing_backup_receiver_and_route() {
     assert_has(&doctor(), &["backups,warning,", "receivers,warning,\"no receiver is configured"]);
     apply(&sandbox, "Receiver chat type: teams, url: 'https://127.0.0.1:1/chat'");
     assert_has(&doctor(), &["receivers,warning,\"no route has a receiver"]);
-    apply(&sandbox, "AlertRoute main receiver: chat");
+    // The receiver is unreachable, so no notification may be attempted.
+    apply(&sandbox, "AlertRoute main receiver: chat, group_wait: 10m");
     assert_has(&doctor(), &["receivers,ok,"]);
 }
 

@@ -1,7 +1,7 @@
-//! Alerting: critical alerts that fire, severe ones without a route, and a missing receiver.
+//! Alerting: critical alerts that fire, severe ones without a route, and missing or failing receivers.
 
 use holdfast_client::failure::Failure;
-use holdfast_ops::alert::Severity;
+use holdfast_ops::alert::{AlertFamily, Severity};
 use holdfast_ops::resource::{DeclaredRoute, ResourceKind, ResourceSpec, Verb};
 use holdfast_present::alerts::{group_by_cause, title};
 use holdfast_present::humanize;
@@ -76,6 +76,10 @@ fn check_critical_alerts(firing: &[pb::Alert]) -> Finding {
 
 async fn check_receivers(facts: &Facts, is_in_use: bool) -> Result<Finding, Failure> {
     const CHECK: &str = "receivers";
+    // The `alerts` check reports a failure of this read.
+    if let Some(finding) = facts.alerts().await.ok().and_then(check_failing_receivers) {
+        return Ok(finding);
+    }
     let routes = facts.resources(ResourceKind::AlertRoute).await?;
     if routes.iter().any(
         |resource| matches!(&resource.spec, ResourceSpec::AlertRoute(route) if has_receiver(route)),
@@ -100,6 +104,19 @@ async fn check_receivers(facts: &Facts, is_in_use: bool) -> Result<Finding, Fail
     })
 }
 
+/// Reports the receivers for which `ReceiverFails` fires.
+fn check_failing_receivers(firing: &[pb::Alert]) -> Option<Finding> {
+    let names: Vec<&str> = firing
+        .iter()
+        .filter_map(|alert| alert.key.split_once('/'))
+        .filter(|(family, _)| *family == AlertFamily::ReceiverFails.label())
+        .map(|(_, receiver)| receiver)
+        .collect();
+    let next = format!("holdfast alert test-receiver {}", names.first()?);
+    let text = format!("notifications to {} are failing", humanize::first(&names, MAX_NAMED));
+    Some(Finding::bad("receivers", text, next))
+}
+
 fn has_receiver(route: &DeclaredRoute) -> bool {
     route.receiver.is_some() || route.routes.iter().any(has_receiver)
 }
@@ -108,6 +125,16 @@ fn has_receiver(route: &DeclaredRoute) -> bool {
 mod tests {
     use super::*;
     use crate::Level;
+
+    #[test]
+    fn a_failing_receiver_is_a_problem() {
+        let firing = ["ServiceDown/db", "ReceiverFails/chat", "ReceiverFails/mail"]
+            .map(|key| pb::Alert { key: key.into(), ..Default::default() });
+        assert_eq!(check_failing_receivers(&firing[..1]), None);
+        let text = "notifications to chat, mail are failing";
+        let expected = Finding::bad("receivers", text, "holdfast alert test-receiver chat");
+        assert_eq!(check_failing_receivers(&firing), Some(expected));
+    }
 
     #[test]
     fn a_critical_alert_is_reported_even_if_it_is_silenced() {
