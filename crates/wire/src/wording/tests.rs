@@ -31,7 +31,13 @@ fn every_stored_template_is_a_literal_of_the_state_machine() {
         read_sources(&crates.join(name).join("src"), &mut sources);
     }
     let stored = pairs().map(|(stored, _)| stored);
-    let missing: Vec<_> = stored.filter(|it| !sources.contains(&format!("\"{it}\""))).collect();
+    let is_literal = |text: &str| sources.contains(&format!("\"{text}\""));
+    // `Rejection::NotFound` joins two literals.
+    let is_composed = |text: &str| {
+        let parts = text.strip_suffix(" does not exist").and_then(|it| it.split_once(' '));
+        parts.is_some_and(|(kind, name)| is_literal(kind) && is_literal(name))
+    };
+    let missing: Vec<&str> = stored.filter(|&it| !is_literal(it) && !is_composed(it)).collect();
     assert!(missing.is_empty(), "not in the sources: {missing:#?}");
 }
 
@@ -68,6 +74,21 @@ fn a_rejection_is_reworded_with_its_values() {
         reworded(&stale.to_string()),
         "service shop is at revision 7, not 3: it was changed after it was read"
     );
+}
+
+#[test]
+fn a_missing_object_without_a_name_is_reworded() {
+    for (kind, name, shown) in [
+        ("pause", "in force", "there is no cluster-wide pause"),
+        ("pause", "of region eu", "there is no pause of region eu"),
+        ("lockdown", "of the cluster", "the cluster is not locked down"),
+        ("placement", "of service shop", "service shop is not pinned by a plan"),
+        ("owner", "of service/blog", "service/blog has no owner"),
+        ("service", "shop", "service shop does not exist"),
+    ] {
+        let missing = Rejection::NotFound { kind: kind.into(), name: name.into() };
+        assert_eq!(reworded(&missing.to_string()), shown);
+    }
 }
 
 #[test]
