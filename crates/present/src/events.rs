@@ -47,7 +47,7 @@ fn spooled(record: &pb::Spooled) -> String {
 /// Returns the log line of a record: its time, subject, kind and details.
 pub fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> String {
     let subject = if record.service.is_empty() { "cluster" } else { record.service.as_str() };
-    let detail = detail_of(record);
+    let detail = if wide { detail_of(record) } else { short_detail(record) };
     let mut line = match wide {
         true => format!(
             "#{} {} {subject} {}",
@@ -71,6 +71,16 @@ pub fn line(record: &pb::AuditRecord, wide: bool, now: Timestamp) -> String {
         );
     }
     shown(&line).into_owned()
+}
+
+/// Returns the details of a record without the spec of an applied resource.
+fn short_detail(record: &pb::AuditRecord) -> String {
+    match record.event.as_ref().and_then(|event| event.event.as_ref()) {
+        Some(Event::ResourceApplied(pb::ResourceApplied { resource: Some(resource) })) => {
+            format!("{} {}", resource.kind, resource.name)
+        }
+        _ => detail_of(record),
+    }
 }
 
 /// What came of what, without the rest of the line.

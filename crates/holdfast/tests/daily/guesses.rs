@@ -43,7 +43,9 @@ fn natural_spellings_run_the_intended_command() {
     apply(sandbox, receiver);
     let listed = ends(sandbox, "get receivers", 0);
     assert!(listed.contains("(sealed)") && !listed.contains("sealed:"), "{listed}");
-    until(sandbox, "events", r#""url":"(sealed)""#);
+    until(sandbox, "events", "resource.applied Receiver hook by ");
+    until(sandbox, "events -o csv", "Receiver hook {");
+    until(sandbox, "events -o wide", r#""url":"(sealed)""#);
 }
 
 #[test]
