@@ -13,7 +13,7 @@ use holdfast_failover::decision::{Basis, BlockReason, Selection};
 use holdfast_failover::intent::{
     Intent, IntentEffect, IntentObstacle, IntentOwner, IntentStatus, Precedence,
 };
-use holdfast_failover::overrides::{Order, Scope};
+use holdfast_failover::overrides::{Order, Scope, is_failover_reason};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::Blocked;
 use holdfast_failover::status::{EndpointStatus, ServiceStatus};
@@ -212,17 +212,19 @@ impl OverrideSummary {
         facts.overrides(records)
     }
 
-    /// Returns a sentence such as `override 9 pins pool eu for another 5m00s (ann: test): effective`.
+    /// Returns a sentence such as `override 9 pins pool eu for another 5m00s (ann: test)`.
+    ///
+    /// The state follows unless the override is effective.
     pub fn describe(&self, view: &View, spec: &Service, now: Timestamp) -> String {
         let record = &self.record;
         let left =
             record.expiry.map(|end| format!(" for another {}", readable_duration(end.since(now))));
         let state = match &self.state {
-            OverrideState::Effective => "effective".into(),
-            OverrideState::Outranked(winner) => format!("outranked, because {winner}"),
-            OverrideState::Unmet(why) => format!("unmet, because {}", why.describe(view, spec)),
+            OverrideState::Effective => String::new(),
+            OverrideState::Outranked(winner) => format!(": outranked, because {winner}"),
+            OverrideState::Unmet(why) => format!(": unmet, because {}", why.describe(view, spec)),
         };
-        format!("{record}{}{}: {state}", left.unwrap_or_default(), format_actor_and_reason(record))
+        format!("{record}{}{}{state}", left.unwrap_or_default(), format_actor_and_reason(record))
     }
 
     /// Returns the command that ends the override.
@@ -265,9 +267,17 @@ pub(super) fn endpoint_status<'a>(
 
 /// Returns the actor and reason of a record in parentheses, as far as they are known.
 pub(super) fn format_actor_and_reason(record: &Intent) -> String {
-    match (record.actor.as_str(), record.reason.as_str()) {
+    match (record.actor.as_str(), operator_reason(record)) {
         ("", "") => String::new(),
         (known, "") | ("", known) => format!(" ({known})"),
         (actor, reason) => format!(" ({actor}: {reason})"),
     }
+}
+
+/// Returns the reason without the prefix that a manual failover stores before it.
+fn operator_reason(record: &Intent) -> &str {
+    if matches!(record.owner, IntentOwner::Failover(_)) && is_failover_reason(&record.reason) {
+        return record.reason.split_once(": ").map_or("", |(_, given)| given);
+    }
+    &record.reason
 }

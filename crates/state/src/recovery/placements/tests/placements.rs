@@ -12,7 +12,7 @@ fn no_return_undoes_a_placement_but_a_dead_placed_pool_is_left() {
     assert!(shop.is_reached() && shop.service().moves.is_empty());
     shop.pass(24 * HOUR);
     assert_eq!((shop.serves(), shop.brake()), ("ap".into(), None));
-    shop.explains("plan away prefers pool ap: effective");
+    shop.explains("plan away prefers pool ap\"");
     shop.down("ap");
     assert_eq!(shop.serves(), "eu");
     shop.up("ap");
