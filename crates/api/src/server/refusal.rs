@@ -353,7 +353,7 @@ fn where_to_look(kind: &str, name: &str) -> Cow<'static, str> {
         "incident" => "check the number with `holdfast incident list --all`",
         "run" => "`holdfast plan history` lists the retained runs",
         "change" => "check the number with `holdfast change list`",
-        "pause" => "there is nothing to resume; `holdfast status` shows an active pause",
+        "pause" => "there is nothing to resume; `holdfast status` lists any active pauses",
         "placement" => {
             "there is nothing to unpin; `holdfast explain SERVICE` shows what determines its answer"
         }
