@@ -217,7 +217,8 @@ fn assemble(
     let (mut imported, mut names, mut zones) =
         (Imported::default(), Names::default(), BTreeSet::new());
     for draft in drafts {
-        let (name, zone) = (names.unique(&draft.name), zone_of(draft, options, hosted));
+        let name = names.unique(&draft.name);
+        let zone = zone_of(draft, options, hosted);
         let kept = draft.host.clone().filter(|host| host.is_within(&zone));
         if draft.host.is_some() && kept.is_none() {
             draft.origins[0]
