@@ -284,8 +284,8 @@ mod tests {
                 "line 1, column 14: the line contains a typographic quote: type \" or '",
             ),
             ("= true", "=\u{a0}true", "the line contains a no-break space: type a plain one"),
-            ("true", "\"yes\"", "plaintext: \"yes\" is written, and true or false is required"),
-            ("[\"127.0.0.1:1\"]", "\"127.0.0.1:1\"", "and a list in brackets is required"),
+            ("true", "\"yes\"", "plaintext: expected true or false, found \"yes\""),
+            ("[\"127.0.0.1:1\"]", "\"127.0.0.1:1\"", "expected a list such as"),
             ("plaintext", "plain", "line 2, column 1: unknown field `plain`, expected one of"),
         ] {
             let failure = read(&clean.replace(from, to)).expect_err(told);

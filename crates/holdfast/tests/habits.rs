@@ -71,7 +71,7 @@ const WITHOUT_AN_AGENT: &[Row] = &[
         "check-config /dev/stdin",
         "[probe]\nper_host = \"many\"\n",
         1,
-        &["per_host: \"many\" is written, and a whole number", "!usize"],
+        &["per_host: expected a whole number of at least 0, found \"many\"", "!usize"],
     ),
 ];
 

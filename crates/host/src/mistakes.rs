@@ -63,7 +63,9 @@ pub fn of_type(
     let is_path = name.trim_matches('"') == "path";
     let value = match value {
         "" => "nothing",
-        _ if is_path || position.is_some_and(|place| is_secret(text, place)) => "another value",
+        _ if is_path || position.is_some_and(|place| is_secret(text, place)) => {
+            "a value that may be secret"
+        }
         value => value,
     };
     let range = ranges.iter().find(|(known, ..)| *known == name);
@@ -71,9 +73,9 @@ pub fn of_type(
     let range = range.filter(|_| is_integer);
     let wanted = range.map_or_else(
         || wanted.to_owned(),
-        |(_, least, most)| format!("a whole number from {least} to {most} is required"),
+        |(_, least, most)| format!("a whole number from {least} to {most}"),
     );
-    Some(format!("{key}{value} is written, and {wanted}"))
+    Some(format!("{key}expected {wanted}, found {value}"))
 }
 
 /// The problem of a value, with what the value holds that looks like something else.
@@ -127,24 +129,24 @@ fn names_secret(line: &str) -> bool {
 /// Serde reports the expected type only as text.
 fn expected_type(message: &str) -> Option<(&'static str, &'static str)> {
     let types = [
-        ("u8", "a whole number from 0 to 255 is required"),
-        ("u16", "a whole number from 0 to 65535 is required"),
-        ("u32", "a whole number from 0 to 4294967295 is required"),
-        ("u64", "a whole number of at least 0 is required"),
-        ("usize", "a whole number of at least 0 is required"),
-        ("i32", "a whole number is required"),
-        ("f32", "a number is required"),
-        ("f64", "a number is required"),
-        ("boolean", "true or false is required"),
-        ("a boolean", "true or false is required"),
-        ("a string", "a quoted string is required"),
-        ("path string", "a quoted path is required"),
-        ("a sequence", "a list in brackets is required, such as [\"a\", \"b\"]"),
-        ("a map", "a map of keys and values is required"),
+        ("u8", "a whole number from 0 to 255"),
+        ("u16", "a whole number from 0 to 65535"),
+        ("u32", "a whole number from 0 to 4294967295"),
+        ("u64", "a whole number of at least 0"),
+        ("usize", "a whole number of at least 0"),
+        ("i32", "a whole number"),
+        ("f32", "a number"),
+        ("f64", "a number"),
+        ("boolean", "true or false"),
+        ("a boolean", "true or false"),
+        ("a string", "a quoted string"),
+        ("path string", "a quoted path"),
+        ("a sequence", "a list such as [\"a\", \"b\"]"),
+        ("a map", "a map of keys and values"),
     ];
     let expected = message.rsplit_once("expected ").map(|(_, name)| name);
     if expected.is_some_and(|name| name.starts_with("struct ")) {
-        return Some(("struct", "a map of keys and values is required"));
+        return Some(("struct", "a map of keys and values"));
     }
     let named = [expected, message.strip_prefix("invalid ")];
     types.iter().find(|(known, _)| named.contains(&Some(*known))).copied()
@@ -192,11 +194,21 @@ mod tests {
             of_type(&message, line, Some((1, column)), &[("tier", 0, 4)])
         };
         for (line, column, name, expected) in [
-            ("tier = 9", 8, "u8", "tier: 9 is written, and a whole number from 0 to 4 is required"),
-            ("tier = 9", 8, "a string", "tier: 9 is written, and a quoted string is required"),
-            ("a.b = \"x, y\" # z", 7, "a sequence", "a.b: \"x, y\" is written, and a list in"),
-            ("{ a = [1, 2], b = 3 }", 7, "usize", "a: [1, 2] is written, and a whole number of"),
-            ("a = 5", 5, "struct Raw", "a: 5 is written, and a map of keys and values is required"),
+            ("tier = 9", 8, "u8", "tier: expected a whole number from 0 to 4, found 9"),
+            ("tier = 9", 8, "a string", "tier: expected a quoted string, found 9"),
+            (
+                "a.b = \"x, y\" # z",
+                7,
+                "a sequence",
+                r#"a.b: expected a list such as ["a", "b"], found "x, y""#,
+            ),
+            (
+                "{ a = [1, 2], b = 3 }",
+                7,
+                "usize",
+                "a: expected a whole number of at least 0, found [1, 2]",
+            ),
+            ("a = 5", 5, "struct Raw", "a: expected a map of keys and values, found 5"),
         ] {
             let told = told(line, column, name).unwrap_or_default();
             assert!(told.starts_with(expected), "{line}: {told}");
@@ -231,13 +243,13 @@ mod tests {
         ] {
             let told = told(text, "a string");
             assert!(!told.contains("hunter2"), "{text}: {told}");
-            assert!(told.ends_with("another value is written, and a quoted string is required"));
+            assert!(told.ends_with("expected a quoted string, found a value that may be secret"));
         }
         let as_text = told("headers = ^\"X-Api-Key: hunter2\"", "a map");
         assert!(!as_text.contains("hunter2"), "{as_text}");
         let beside = "checks:\n  - headers:\n      Accept: x\n    name: ^[hunter2]";
-        assert!(told(beside, "a string").starts_with("name: [hunter2] is written"));
+        assert!(told(beside, "a string").ends_with("found [hunter2]"));
         let table = "[a.headers]\nb = 1\n[c]\nname = ^[\"hunter2\"]";
-        assert!(told(table, "a string").starts_with("name: [\"hunter2\"] is written"));
+        assert!(told(table, "a string").ends_with("found [\"hunter2\"]"));
     }
 }

@@ -292,22 +292,22 @@ mod tests {
     #[test]
     fn a_value_of_another_type_is_named_with_its_key() {
         let told = |line: &str, column| in_words("invalid u8".to_owned(), line, Some((1, column)));
-        let needed = |value: &str, most: u32| {
+        let needed = |key: &str, found: &str, most: u32| {
             format!(
-                "{value} is written, and a whole number from 0 to {most} is required; correct the value, or \
+                "{key}: expected a whole number from 0 to {most}, found {found}; correct the value, or \
                  omit the key"
             )
         };
-        assert_eq!(told("  tier: x # best", 9), needed("tier: x", 4));
+        assert_eq!(told("  tier: x # best", 9), needed("tier", "x", 4));
         assert_eq!(
             told("quorum: { veto_percent: -1, regions: any }", 25),
-            needed("veto_percent: -1", 100)
+            needed("veto_percent", "-1", 100)
         );
-        assert_eq!(told("  tier:", 8), needed("tier: nothing", 4));
-        assert_eq!(told("  - weight:", 11), needed("weight: nothing", 255));
+        assert_eq!(told("  tier:", 8), needed("tier", "nothing", 4));
+        assert_eq!(told("  - weight:", 11), needed("weight", "nothing", 255));
         let toml = || "invalid type: string \"x\", expected u8".to_owned();
-        assert_eq!(in_words(toml(), "tier = \"x\"", Some((1, 8))), needed("tier: \"x\"", 4));
-        assert_eq!(in_words(toml(), "a.tier = \"x\"", Some((1, 10))), needed("a.tier: \"x\"", 4));
+        assert_eq!(in_words(toml(), "tier = \"x\"", Some((1, 8))), needed("tier", "\"x\"", 4));
+        assert_eq!(in_words(toml(), "a.tier = \"x\"", Some((1, 10))), needed("a.tier", "\"x\"", 4));
     }
 
     #[test]
@@ -319,7 +319,7 @@ mod tests {
         for (line, column) in [("  tier: \"x\"", 3), ("  tier: \"x\"", 9), ("{ tier: \"x\" }", 3)] {
             let told = told(line, column);
             assert!(
-                told.starts_with("tier: \"x\" is written, and a whole number from 0 to 4"),
+                told.starts_with("tier: expected a whole number from 0 to 4, found \"x\""),
                 "{told}"
             );
         }

@@ -343,11 +343,11 @@ spec:
         let told = |set: &[(&str, &str)], text: &str| {
             read_with(set, text, Format::Yaml).0.expect_err("no number").to_string()
         };
-        let number = "and a whole number from 0 to 65535 is required";
+        let number = "weight: expected a whole number from 0 to 65535";
         let given = told(&[("WEIGHT", "ten")], &text);
-        assert!(given.contains(&format!("weight: \"ten\" is written, {number}")), "{given}");
+        assert!(given.contains(&format!("{number}, found \"ten\"")), "{given}");
         let default = told(&[], &text.replace(":-1", ":-x"));
-        assert!(default.contains(&format!("weight: \"x\" is written, {number}")), "{default}");
+        assert!(default.contains(&format!("{number}, found \"x\"")), "{default}");
     }
 
     #[test]

@@ -70,5 +70,5 @@ fn the_range_that_is_told_of_a_number_is_the_one_that_is_taken() {
         }
     }
     let gold = yaml(&FULL.replace("tier: 3", "tier: gold")).expect_err("no number").to_string();
-    assert!(gold.contains("a whole number from 0 to 4 is required"), "{gold}");
+    assert!(gold.contains("expected a whole number from 0 to 4"), "{gold}");
 }

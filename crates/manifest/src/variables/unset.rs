@@ -95,7 +95,7 @@ mod tests {
     fn an_error_beside_a_variable_is_told_as_it_is() {
         let check = "type: http, path: \"/${P}\", rise: x";
         let (told, next) = refusal(&SERVICE.replace("type: tcp", check));
-        assert!(told.contains("rise: x is written, and a whole number"), "{told}");
+        assert!(told.contains("rise: expected a whole number"), "{told}");
         assert_eq!(next, "correct the manifest; nothing was sent");
         let (told, _) = refusal(&SERVICE.replace("type: tcp", "type: http, pathh: \"/${P}\""));
         assert!(told.contains("unknown field `pathh`"), "{told}");

@@ -36,14 +36,18 @@ fn what_only_looks_right_and_what_has_another_type_is_told_in_words() {
         (
             "[tls]",
             "[probe]\nper_host = \"many\"\n[tls]",
-            "line 17, column 12: per_host: \"many\" is written, and a whole number of at least 0",
+            "line 17, column 12: per_host: expected a whole number of at least 0, found \"many\"",
         ),
-        ("[tls]", "[dns]\nthreads = -1\n[tls]", "threads: -1 is written, and a whole number of"),
-        ("\"prod-eu\"", "5", "id: 5 is written, and a quoted string is required"),
-        ("\"data\"", "5", "data_dir: 5 is written, and a quoted path is required"),
-        ("[\"127.0.0.1:5353\"]", "\"127.0.0.1:5353\"", "and a list in brackets is required"),
-        ("plaintext = true", "plaintext = \"yes\"", "and true or false is required"),
-        ("\n[node]", "telemetry = 5\n[node]", "and a map of keys and values is required"),
+        (
+            "[tls]",
+            "[dns]\nthreads = -1\n[tls]",
+            "threads: expected a whole number of at least 0, found -1",
+        ),
+        ("\"prod-eu\"", "5", "id: expected a quoted string, found 5"),
+        ("\"data\"", "5", "data_dir: expected a quoted path, found 5"),
+        ("[\"127.0.0.1:5353\"]", "\"127.0.0.1:5353\"", "expected a list such as"),
+        ("plaintext = true", "plaintext = \"yes\"", "expected true or false, found \"yes\""),
+        ("\n[node]", "telemetry = 5\n[node]", "expected a map of keys and values, found 5"),
     ] {
         assert!(GOOD.contains(from), "{from}");
         let error = parse(&GOOD.replacen(from, to, 1)).expect_err(expected).to_string();
