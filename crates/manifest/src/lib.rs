@@ -584,7 +584,10 @@ impl Document {
                 let resource = Resource { name, spec: form.0 };
                 match resource.validate() {
                     Ok(()) => Ok(Manifest::Resource(resource)),
-                    Err(error) => Err(parse_errors::counted(error, &resource.spec)),
+                    Err(error) => {
+                        let error = parse_errors::counted(error, &resource.spec);
+                        Err(variables::quote_variable(error, resource))
+                    }
                 }
             }),
         };

@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::unset::explain_variable_error;
+pub(super) use self::unset::{explain_variable_error, quote_variable};
 use crate::ErrorCause;
 
 /// What begins a variable.

@@ -1,9 +1,10 @@
 //! Errors of values in which a variable stayed text: they are told as a missing `--set`.
 
+use holdfast_ops::resource::Resource;
 use holdfast_types::spec::SpecError;
 
 use super::{NOT_EXPANDED_MESSAGE, OPEN, current, keys_in};
-use crate::{ErrorCause, ManifestError, TextPosition, parse_errors};
+use crate::{ErrorCause, Manifest, ManifestError, TextPosition, parse_errors, to_json};
 
 /// The error of a manifest, in words about the variable that its value has.
 pub(crate) fn explain_variable_error(mut error: ManifestError, text: &str) -> ManifestError {
@@ -19,6 +20,22 @@ pub(crate) fn explain_variable_error(mut error: ManifestError, text: &str) -> Ma
         *cause = ErrorCause::Variable { key: Some(key) };
     }
     error
+}
+
+/// Quotes a variable of the rejected value, because an error never quotes a value that may be secret.
+pub(crate) fn quote_variable(error: SpecError, resource: Resource) -> SpecError {
+    if !current(|variables| variables.are_text()) {
+        return error;
+    }
+    let document = to_json(&Manifest::Resource(resource)).unwrap_or_default();
+    let pointer = format!("/spec/{}", error.field.replace(['.', '['], "/").replace(']', ""));
+    let value = document.pointer(&pointer).map(ToString::to_string).unwrap_or_default();
+    match keys_in(&value).next() {
+        Some(key) => {
+            SpecError { problem: format!("{}; it contains {OPEN}{key}}}", error.problem), ..error }
+        }
+        None => error,
+    }
 }
 
 /// Returns the key of a variable in the rejected value.
@@ -60,11 +77,21 @@ mod tests {
         (error.to_string(), error.next_step())
     }
 
+    fn receiver(spec: &str) -> String {
+        format!(
+            "apiVersion: holdfast/v1\nkind: Receiver\nmetadata: {{ name: chat }}\nspec: {{ {spec} }}\n"
+        )
+    }
+
     #[test]
     fn a_forgotten_value_is_told_in_place_of_what_is_wrong_with_the_text() {
         let zone =
             |record: &str| ZONE.replace("spec: {", &format!("spec: {{ records: [{record}],"));
         for text in [
+            receiver("type: slack, url: \"${ENV}\""),
+            receiver("type: pagerduty, routing_key: \"${ENV}\""),
+            receiver("type: alertmanager, urls: [\"http://am.example\", \"${ENV}\"]"),
+            receiver("type: webhook, url: \"https://example.test\", secrets: [\"${ENV}\"]"),
             SERVICE.replace("shop.example.test", "\"web.${ENV}.example.test\""),
             SERVICE.replace("name: shop }", "name: \"shop-${ENV}\" }"),
             SERVICE.replace("192.0.2.10:80", "${ENV}:80"),
@@ -99,5 +126,9 @@ mod tests {
         assert_eq!(next, "correct the manifest; nothing was sent");
         let (told, _) = refusal(&SERVICE.replace("type: tcp", "type: http, pathh: \"/${P}\""));
         assert!(told.contains("unknown field `pathh`"), "{told}");
+        let webhook = "type: webhook, url: \"https://example.test/${P}\", secrets: [hunter2]";
+        let (told, _) = refusal(&receiver(webhook));
+        assert!(told.contains("secrets") && !told.contains("${P}"), "{told}");
+        assert!(!told.contains("hunter2"), "{told}");
     }
 }
