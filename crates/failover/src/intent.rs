@@ -373,6 +373,10 @@ impl fmt::Display for Intent {
         let Self { owner, selector, .. } = self;
         match self.effect {
             IntentEffect::Pin => write!(f, "{owner} pins {selector}"),
+            // `holdfast undrain` does not end a manual failover, so it is not called a drain.
+            IntentEffect::Avoid if matches!(owner, IntentOwner::Failover(_)) => {
+                write!(f, "{owner} keeps traffic off {selector}")
+            }
             IntentEffect::Avoid => write!(f, "{owner} drains {selector}"),
             IntentEffect::Prefer => write!(f, "{owner} prefers {selector}"),
             IntentEffect::Share(percent) => write!(f, "{owner} sends {percent}% to {selector}"),

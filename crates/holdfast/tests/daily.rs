@@ -109,7 +109,7 @@ fn failover_is_previewed_repeatable_and_undone_by_failback() {
     prints(sandbox, "explain shop", 0, &["holdfast failback shop"]);
 
     prints(sandbox, "failover shop --to ap", 0, &["undo: holdfast failover shop --to us"]);
-    prints(sandbox, "status shop", 0, &["drained, as a last resort: eu, us"]);
+    prints(sandbox, "status shop", 0, &["standby of last resort: eu, us"]);
     resolves_to(sandbox, AP);
     ends(sandbox, "failover shop --to us", 0);
     resolves_to(sandbox, US);
@@ -156,7 +156,7 @@ fn a_failover_and_a_maintenance_drain_leave_each_other_alone() {
     let drained_until = expiry("drain shop eu");
     assert!(drained_until > expiry("failover shop"), "each has its own expiry");
     prints(sandbox, "failback shop", 3, &["pool eu is drained", "holdfast undrain shop pool/eu"]);
-    prints(sandbox, "undrain shop eu", 0, &["a failover still drains eu-1"]);
+    prints(sandbox, "undrain shop eu", 0, &["a manual failover still keeps traffic off eu-1"]);
     resolves_to(sandbox, US);
     ends(sandbox, "failback shop", 0);
     assert_eq!(overrides(sandbox), 0);

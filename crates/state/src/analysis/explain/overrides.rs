@@ -109,8 +109,8 @@ pub(super) fn why_drained_endpoints_serve(
     let serves = |name: &EndpointName| selection.served.iter().any(|one| one.endpoint == *name);
     let mut others = status.endpoints.iter().filter(|one| !serves(&one.endpoint));
     Some(match others.any(|one| one.verdict == Verdict::Up) {
-        true => ", although drained: no other endpoint is eligible",
-        false => ", although drained: nothing else is up",
+        true => ", as a last resort: no other endpoint is eligible",
+        false => ", as a last resort: nothing else is up",
     })
 }
 

@@ -32,7 +32,7 @@ pub struct FailoverReadiness<'a> {
     pub obstacles: Vec<FailoverObstacle>,
     /// Healthy pools that could take over.
     pub standbys: Vec<&'a PoolName>,
-    /// `true` if those pools are drained, and would serve only as a last resort.
+    /// `true` if overrides keep traffic off those pools, which would serve only as a last resort.
     pub is_last_resort: bool,
     /// `true` if the answer follows a promotion that Holdfast does not make.
     pub awaits_promotion: bool,
@@ -309,7 +309,7 @@ impl FailoverReadiness<'_> {
         let names: Vec<&str> = self.standbys.iter().map(|pool| pool.as_str()).collect();
         match names.join(", ").as_str() {
             "" => format!("{ready} (another endpoint is up)"),
-            names if self.is_last_resort => format!("{ready} (drained, as a last resort: {names})"),
+            names if self.is_last_resort => format!("{ready} (standby of last resort: {names})"),
             names => format!("{ready} (standby: {names})"),
         }
     }

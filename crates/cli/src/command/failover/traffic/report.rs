@@ -199,7 +199,10 @@ fn remaining(now: &Situation, goal: &Goal) -> Vec<String> {
     let left = now.left_by_failover();
     let covered = scope.iter().flat_map(|it| now.covered(it));
     let unhealthy = covered.filter_map(|one| match left.contains(&one) {
-        true => Some(format!("a failover still drains {} (holdfast failback {id})", one.name)),
+        true => Some(format!(
+            "a manual failover still keeps traffic off {} (holdfast failback {id})",
+            one.name
+        )),
         false => now.problem(one, &[]),
     });
     let windows = now.line.windows.iter();
