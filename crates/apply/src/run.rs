@@ -4,8 +4,10 @@ use holdfast_client::Client;
 use holdfast_client::failure::Failure;
 use holdfast_manifest::Manifest;
 use holdfast_types::RequestId;
+use holdfast_wire::pb::metadata::VALIDATED_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use tonic::Code;
+use tonic::metadata::MetadataValue;
 use uuid::Uuid;
 
 use crate::prune::{self, Surplus};
@@ -59,6 +61,7 @@ pub async fn apply(
     };
     // A single change is refused as a whole anyway.
     let is_batch = documents.len() + surplus.keys.len() > 1;
+    let mut validated = None;
     if options.has_sessions && (is_batch || dry_run || strict) {
         let progress = |done: usize| progress(Phase::Validating, done);
         let mut report = Box::pin(validate(client, documents, &surplus, options, &progress)).await;
@@ -76,6 +79,8 @@ pub async fn apply(
             mark_validated_documents_unsent(&mut report.deletions);
             return Ok(report);
         }
+        let mark = MetadataValue::from_static("true");
+        validated = Some(client.apart().with_metadata(VALIDATED_METADATA, mark));
     }
     let progress = |done: usize| progress(Phase::Sending, done);
     let pass = SendOptions {
@@ -84,7 +89,8 @@ pub async fn apply(
         registry: options.registry,
         progress: &progress,
     };
-    let mut report = Box::pin(send_and_prune(client, documents, &surplus, pass)).await;
+    let writer = validated.as_ref().unwrap_or(client);
+    let mut report = Box::pin(send_and_prune(writer, documents, &surplus, pass)).await;
     Box::pin(add_warnings(client, documents, &mut report, dry_run)).await;
     Ok(report)
 }

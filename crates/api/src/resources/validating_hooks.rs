@@ -5,6 +5,8 @@
 //!
 //! A request that all hooks accept while a batch is validated is recorded in the group's log. No agent
 //! calls a hook for it again, so hooks that fail or change afterwards cannot stop the batch half written.
+//! Nothing is recorded for a kind without hooks. Its first hook does not see the writes of a batch that an
+//! agent has already validated.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -115,6 +117,7 @@ pub(crate) async fn validate<T: Sync>(
         Some(session) if session.is_inherited => return Ok(()),
         // A hook that this agent learned of only later would stop the batch half written.
         Some(_) => context.dry_run_view(call.session, call.within).await?,
+        None if call.is_validated => return Ok(()),
         None => context.latest(),
     };
     if hooks_for_kind(&view, proposed.kind()).is_empty() {

@@ -20,6 +20,7 @@ use holdfast_types::hash::Hash;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::metadata::{
     ACTOR_METADATA, GROUPS_NOTE_METADATA, INTENT_METADATA, LOGIN_TIME_METADATA, NOTE_METADATA,
+    VALIDATED_METADATA,
 };
 use holdfast_wire::pb::v1::{self as pb, ChangeNote};
 use holdfast_wire::tls::{Identity, ServerTls};
@@ -121,6 +122,8 @@ pub(crate) struct Call<T> {
     pub(crate) receipt: EmergencyReceipt,
     /// The dry-run session that takes the change instead of the group.
     pub(crate) session: Option<SessionRef>,
+    /// Whether the agent that runs the request's batch has validated all of it.
+    pub(crate) is_validated: bool,
     pub(crate) body: T,
 }
 
@@ -146,7 +149,9 @@ impl<T> Call<T> {
         if let Some(session) = &mut session {
             session.may_block = request.extensions().get::<DedicatedThreadMarker>().is_some();
         }
-        Ok(Self { caller, within, note, intent, receipt, session, body: request.into_inner() })
+        let is_validated = request.metadata().contains_key(VALIDATED_METADATA);
+        let body = request.into_inner();
+        Ok(Self { caller, within, note, intent, receipt, session, is_validated, body })
     }
 }
 
@@ -178,6 +183,10 @@ impl Interceptor for CallerAdmission {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let origin = request.extensions().get::<Origin>().cloned();
         let origin = origin.expect("the server gives each request its origin");
+        // Only agents can name a caller; `identify` refuses anyone else who does so with a credential.
+        if !request.metadata().contains_key(CALLER_METADATA) {
+            request.metadata_mut().remove(VALIDATED_METADATA);
+        }
         let identified =
             self.identify(&mut request, &origin).map_err(|it| recorded(&self.attester, it));
         if let Origin::Uncertified(connection) = &origin {

@@ -11,7 +11,7 @@ use holdfast_state::{Actor, Command};
 use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
-use holdfast_wire::pb::metadata::WRITE_SUFFIX;
+use holdfast_wire::pb::metadata::{VALIDATED_METADATA, WRITE_SUFFIX};
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::cluster_service_client::ClusterServiceClient;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
@@ -19,6 +19,8 @@ use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use parking_lot::Mutex;
 use serde_json::Value;
+use tokio::sync::Notify;
+use tonic::Request;
 use tonic::transport::Channel;
 
 use super::access::person;
@@ -185,6 +187,62 @@ async fn hooks_that_change_during_a_batch_apply_only_to_later_requests() {
         let status = result.expect_err("the new hook does not respond");
         assert!(status.message().contains("hook silent"), "{status}");
     }
+}
+
+/// Holds each validation of a receiver until it is released, and refuses everything else.
+#[derive(Default)]
+struct PausingServer {
+    called: Notify,
+    released: Notify,
+}
+
+#[async_trait]
+impl ChangeValidator for PausingServer {
+    async fn validate(&self, _: &ResourceName, _: &Hook, change: Value) -> CallResult {
+        if change["manifest"]["kind"] != "Receiver" {
+            return CallResult::new(CallStatus::Refused, "needs a runbook");
+        }
+        self.called.notify_one();
+        self.released.notified().await;
+        CallResult::success(None)
+    }
+}
+
+#[tokio::test]
+async fn the_first_hook_of_a_kind_does_not_stop_a_validated_batch() {
+    let replica = start().await.0.replica;
+    let server = Arc::new(PausingServer::default());
+    let deps = Deps { validator: Arc::<PausingServer>::clone(&server), ..deps(&replica) };
+    let node = Node::with(replica, ApiConfig::default(), deps).await;
+    let channel = node.channel().await;
+    let patient = hook("policy").replace("100ms", "5s");
+    let for_receivers = patient.replace("Service, Zone, ", "");
+    assert_eq!(submit(&channel, batch(&[&for_receivers])).await.errors, []);
+
+    // The receiver is validated last, so the zone and the service have met no hook.
+    let running = submit(&channel, batch(&[ZONE, SERVICE, &receiver("webhook")]));
+    let declare_hook = async {
+        server.called.notified().await;
+        assert_eq!(submit(&channel, batch(&[&patient])).await.errors, []);
+        server.released.notify_one();
+    };
+    let (response, ()) = tokio::join!(running, declare_hook);
+    assert_eq!(response.errors, []);
+    assert_eq!(node.replica.view().borrow().services.len(), 1);
+
+    let later = batch(&[&SERVICE.replace("shop", "blog"), &SERVICE.replace("shop", "wiki")]);
+    assert_eq!(submit(&channel, later).await.errors[0].reason, "HOOK_REFUSED");
+}
+
+#[tokio::test]
+async fn a_client_cannot_claim_that_its_request_was_validated() {
+    let (_node, channel, _) = with_hook("policy").await;
+    let cart = sample::service(&SERVICE.replace("shop", "cart"));
+    let mut request = Request::new(apply(cart.to_proto()));
+    request.metadata_mut().insert(VALIDATED_METADATA, "true".parse().expect("ASCII"));
+    let result = RegistryServiceClient::new(channel).apply_service(request).await;
+    let status = result.expect_err("the hook refuses it");
+    assert!(status.message().contains("needs a runbook"), "{status}");
 }
 
 #[tokio::test]
