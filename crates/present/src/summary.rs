@@ -82,12 +82,13 @@ fn override_note(summary: &pb::OverrideSummary, now_ms: u64) -> Option<String> {
 }
 
 fn failover_blocker_note(obstacle: pb::FailoverObstacle) -> Option<String> {
-    use pb::FailoverObstacle::{NoHealthyStandby, NoQuorum, NoStandby, WarmUp};
+    use pb::FailoverObstacle::{NoHealthyStandby, NoQuorum, NoStandby, UncheckedStandby, WarmUp};
     let words = || humanize::failover_obstacle(obstacle.into()).replace('_', " ");
     match obstacle {
         // A list shows these in its heading and its count of endpoints.
         NoQuorum | WarmUp | NoStandby => None,
         NoHealthyStandby => Some(words()),
+        UncheckedStandby => Some("standby health not known yet".to_owned()),
         _ => Some(format!("no automatic failover ({})", words())),
     }
 }

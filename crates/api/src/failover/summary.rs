@@ -205,6 +205,7 @@ fn encode_failover_obstacle(obstacle: &FailoverObstacle) -> pb::FailoverObstacle
         FailoverObstacle::SafetyRule(_) => Message::SafetyRule,
         FailoverObstacle::TooFewObservers => Message::TooFewObservers,
         FailoverObstacle::NoStandby => Message::NoStandby,
+        FailoverObstacle::UncheckedStandby => Message::UncheckedStandby,
         FailoverObstacle::GuardHook => Message::GuardHook,
         FailoverObstacle::NoHealthyStandby | FailoverObstacle::NoIpv4Standby => {
             Message::NoHealthyStandby

@@ -73,6 +73,8 @@ pub enum FailoverObstacle {
     NoStandby,
     /// Nothing else is up.
     NoHealthyStandby,
+    /// Nothing else is up, and a standby has no health status yet.
+    UncheckedStandby,
     /// No healthy standby has IPv4, which the active pool serves.
     NoIpv4Standby,
     /// The switchover hook works on the guard of no healthy standby.
@@ -229,7 +231,23 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         }
         let healthy =
             self.status.spec.endpoints().filter(|(pool, it)| self.can_take_over(pool, it));
-        (healthy.count() < 2).then_some(FailoverObstacle::NoHealthyStandby)
+        (healthy.count() < 2).then(|| self.unfit_standby_obstacle(self.status.spec.pools.iter()))
+    }
+
+    /// Returns why none of these pools can take over: their health is bad, or still unknown.
+    fn unfit_standby_obstacle<'p>(
+        &self,
+        mut pools: impl Iterator<Item = &'p Pool>,
+    ) -> FailoverObstacle {
+        let is_unchecked = |pool: &Pool, endpoint: &Endpoint| {
+            self.forced_health_override(&pool.name, &endpoint.name).is_none()
+                && endpoint_status(self.status, &endpoint.name)
+                    .is_some_and(|health| health.verdict == Verdict::Unknown)
+        };
+        match pools.any(|pool| pool.endpoints.iter().any(|it| is_unchecked(pool, it))) {
+            true => FailoverObstacle::UncheckedStandby,
+            false => FailoverObstacle::NoHealthyStandby,
+        }
     }
 
     fn find_standbys(&self, active: &PoolName, readiness: &mut FailoverReadiness<'s>) {
@@ -260,7 +278,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         let mut pools: Vec<&Pool> =
             others.clone().filter(|pool| count(pool, false) >= usize::from(pool.min_up)).collect();
         if pools.is_empty() {
-            pools.extend(others.filter(|pool| count(pool, true) > 0));
+            pools.extend(others.clone().filter(|pool| count(pool, true) > 0));
             readiness.is_last_resort = !pools.is_empty();
         }
         readiness.standbys = pools.iter().map(|pool| &pool.name).collect();
@@ -268,7 +286,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         if readiness.standbys.is_empty() && has_failing_guard {
             readiness.obstacles.push(FailoverObstacle::GuardHook);
         } else if readiness.standbys.is_empty() {
-            readiness.obstacles.push(FailoverObstacle::NoHealthyStandby);
+            readiness.obstacles.push(self.unfit_standby_obstacle(others));
         } else if serves_ipv4 && !keeps_ipv4 {
             readiness.obstacles.push(FailoverObstacle::NoIpv4Standby);
         } else if pools.is_empty() {
@@ -340,6 +358,7 @@ impl fmt::Display for FailoverObstacle {
             Self::NoStandby => f.write_str("the service has no second endpoint"),
             Self::NoIpv4Standby => f.write_str("no healthy standby has an IPv4 address"),
             Self::NoHealthyStandby => f.write_str("no standby is healthy"),
+            Self::UncheckedStandby => f.write_str("the health of the standby is not known yet"),
             Self::GuardHook => f.write_str("the standby's guard cannot run the switchover hook"),
             Self::ClusterLimit(limit) => f.write_str(limit.explanation()),
             Self::WarmUp => f.write_str("the new leader is warming up"),
