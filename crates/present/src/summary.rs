@@ -88,7 +88,7 @@ fn failover_blocker_note(obstacle: pb::FailoverObstacle) -> Option<String> {
         // A list shows these in its heading and its count of endpoints.
         NoQuorum | WarmUp | NoStandby => None,
         NoHealthyStandby => Some(words()),
-        UncheckedStandby => Some("standby health not known yet".to_owned()),
+        UncheckedStandby => Some("standby health unknown".to_owned()),
         _ => Some(format!("no automatic failover ({})", words())),
     }
 }

@@ -229,25 +229,27 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         if self.status.endpoints.len() < 2 {
             return Some(FailoverObstacle::NoStandby);
         }
-        let healthy =
-            self.status.spec.endpoints().filter(|(pool, it)| self.can_take_over(pool, it));
-        (healthy.count() < 2).then(|| self.unfit_standby_obstacle(self.status.spec.pools.iter()))
+        let endpoints = || self.status.spec.endpoints();
+        if endpoints().filter(|(pool, it)| self.can_take_over(pool, it)).count() >= 2 {
+            return None;
+        }
+        match endpoints().filter(|(pool, it)| self.is_fit_or_unchecked(pool, it)).count() {
+            0 | 1 => Some(FailoverObstacle::NoHealthyStandby),
+            _ => Some(FailoverObstacle::UncheckedStandby),
+        }
     }
 
-    /// Returns why none of these pools can take over: their health is bad, or still unknown.
-    fn unfit_standby_obstacle<'p>(
-        &self,
-        mut pools: impl Iterator<Item = &'p Pool>,
-    ) -> FailoverObstacle {
-        let is_unchecked = |pool: &Pool, endpoint: &Endpoint| {
-            self.forced_health_override(&pool.name, &endpoint.name).is_none()
-                && endpoint_status(self.status, &endpoint.name)
-                    .is_some_and(|health| health.verdict == Verdict::Unknown)
-        };
-        match pools.any(|pool| pool.endpoints.iter().any(|it| is_unchecked(pool, it))) {
-            true => FailoverObstacle::UncheckedStandby,
-            false => FailoverObstacle::NoHealthyStandby,
-        }
+    fn is_fit_or_unchecked(&self, pool: &Pool, endpoint: &Endpoint) -> bool {
+        let is_unchecked = self.forced_health_override(&pool.name, &endpoint.name).is_none()
+            && endpoint_status(self.status, &endpoint.name)
+                .is_some_and(|health| health.verdict == Verdict::Unknown);
+        is_unchecked || self.can_take_over(pool, endpoint)
+    }
+
+    /// Returns `true` if a pool would reach `min_up` once its unchecked endpoints are up.
+    fn could_reach_min_up(&self, pool: &Pool) -> bool {
+        let candidates = pool.endpoints.iter().filter(|it| self.is_fit_or_unchecked(pool, it));
+        candidates.count() >= usize::from(pool.min_up)
     }
 
     fn find_standbys(&self, active: &PoolName, readiness: &mut FailoverReadiness<'s>) {
@@ -264,7 +266,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         });
         let others = spec.pools.iter().filter(|pool| pool.name != *active);
         let has_failing_guard = others.clone().any(|pool| self.has_failing_guard(pool));
-        let others = others.filter(|pool| !self.has_failing_guard(pool));
+        let mut others = others.filter(|pool| !self.has_failing_guard(pool));
         let count = |pool: &Pool, is_drained: bool| {
             pool.endpoints
                 .iter()
@@ -286,7 +288,10 @@ impl<'s> ServiceWithOverrides<'s, '_> {
         if readiness.standbys.is_empty() && has_failing_guard {
             readiness.obstacles.push(FailoverObstacle::GuardHook);
         } else if readiness.standbys.is_empty() {
-            readiness.obstacles.push(self.unfit_standby_obstacle(others));
+            readiness.obstacles.push(match others.any(|it| self.could_reach_min_up(it)) {
+                true => FailoverObstacle::UncheckedStandby,
+                false => FailoverObstacle::NoHealthyStandby,
+            });
         } else if serves_ipv4 && !keeps_ipv4 {
             readiness.obstacles.push(FailoverObstacle::NoIpv4Standby);
         } else if pools.is_empty() {
@@ -358,7 +363,7 @@ impl fmt::Display for FailoverObstacle {
             Self::NoStandby => f.write_str("the service has no second endpoint"),
             Self::NoIpv4Standby => f.write_str("no healthy standby has an IPv4 address"),
             Self::NoHealthyStandby => f.write_str("no standby is healthy"),
-            Self::UncheckedStandby => f.write_str("the health of the standby is not known yet"),
+            Self::UncheckedStandby => f.write_str("the health of the standby is unknown"),
             Self::GuardHook => f.write_str("the standby's guard cannot run the switchover hook"),
             Self::ClusterLimit(limit) => f.write_str(limit.explanation()),
             Self::WarmUp => f.write_str("the new leader is warming up"),
