@@ -54,7 +54,8 @@ impl Registry {
         &self,
         call: Call<Streaming<pb::ApplyLargeZoneRequest>>,
     ) -> Result<(Call<pb::ApplyZoneRequest>, FairPermit), Status> {
-        let Call { caller, within, note, intent, receipt, session, is_validated, mut body } = call;
+        let Call { caller, within, note, intent, receipt, session, validated_mark, mut body } =
+            call;
         let begun = Instant::now();
         let late = |_| -> Status {
             let why = "the zone did not arrive in time, or other clients are uploading large zones";
@@ -79,7 +80,7 @@ impl Registry {
         };
         let (body, place) = timeout(within.min(GATHERING), gathered).await.map_err(late)??;
         let within = within.saturating_sub(begun.elapsed());
-        Ok((Call { caller, within, note, intent, receipt, session, is_validated, body }, place))
+        Ok((Call { caller, within, note, intent, receipt, session, validated_mark, body }, place))
     }
 
     pub(crate) async fn write_zone(

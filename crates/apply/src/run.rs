@@ -7,7 +7,7 @@ use holdfast_types::RequestId;
 use holdfast_wire::pb::metadata::VALIDATED_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use tonic::Code;
-use tonic::metadata::MetadataValue;
+use tonic::metadata::AsciiMetadataValue;
 use uuid::Uuid;
 
 use crate::prune::{self, Surplus};
@@ -33,6 +33,8 @@ pub struct Options<'a> {
     pub has_sessions: bool,
     /// Set by an agent that runs the batch itself.
     pub registry: Option<&'a dyn LocalRegistry>,
+    /// Set by that agent too: the value of [`VALIDATED_METADATA`] for the writes after a validation.
+    pub validated_mark: Option<&'a AsciiMetadataValue>,
 }
 
 /// The step whose progress is reported.
@@ -79,8 +81,8 @@ pub async fn apply(
             mark_validated_documents_unsent(&mut report.deletions);
             return Ok(report);
         }
-        let mark = MetadataValue::from_static("true");
-        validated = Some(client.apart().with_metadata(VALIDATED_METADATA, mark));
+        let mark = options.validated_mark.cloned();
+        validated = mark.map(|mark| client.apart().with_metadata(VALIDATED_METADATA, mark));
     }
     let progress = |done: usize| progress(Phase::Sending, done);
     let pass = SendOptions {

@@ -43,5 +43,6 @@ pub const DRIFT_METADATA: &str = "holdfast-drift-bin";
 pub const GROUPS_NOTE_METADATA: &str = "holdfast-groups-note-bin";
 /// Ends the value of [`DRY_RUN_METADATA`] if the client will write the batch once it is validated.
 pub const WRITE_SUFFIX: &str = ";write";
-/// In a write, `true` if its whole batch has passed validation. Only an agent is believed.
+/// Marks a write whose batch an agent has validated. It lists the kinds that had a validating hook
+/// when the batch began, separated by commas. It is removed from the requests of clients.
 pub const VALIDATED_METADATA: &str = "holdfast-validated";

@@ -28,12 +28,13 @@ use holdfast_wire::pb::v1 as pb;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
-use tonic::metadata::MetadataMap;
+use tonic::metadata::{AsciiMetadataValue, MetadataMap};
 use tonic::{Code, Request, Response, Status};
 use uuid::Uuid;
 
 use self::batches::{Progress, Upload};
 use self::direct::InProcessRegistry;
+use crate::resources::validating_hooks;
 use crate::server::caller::Call;
 use crate::server::context::{Context, at};
 use crate::server::local::LocalApi;
@@ -62,6 +63,7 @@ struct Batch {
     client: Client,
     request: pb::ApplyManifestsRequest,
     registry: Option<InProcessRegistry>,
+    validated_mark: AsciiMetadataValue,
     progress: Arc<Progress>,
 }
 
@@ -99,7 +101,14 @@ async fn start(
     let id = client.request_id();
     let registry = InProcessRegistry::new(context, &call, &received);
     let progress = Arc::new(Progress::default());
-    let batch = Batch { client, request: call.body, registry, progress: Arc::clone(&progress) };
+    let validated_mark = validating_hooks::validated_mark(&context.latest());
+    let batch = Batch {
+        client,
+        request: call.body,
+        registry,
+        validated_mark,
+        progress: Arc::clone(&progress),
+    };
 
     let stop = context.closing.child_token();
     let stop_with_caller = stop.clone().drop_guard();
@@ -227,7 +236,7 @@ async fn apply_parsed_manifests(
     batch: &Batch,
     documents: &[Manifest],
 ) -> Result<pb::ApplyManifestsResponse, Failure> {
-    let Batch { client, request, registry, progress } = batch;
+    let Batch { client, request, registry, validated_mark, progress } = batch;
     let compared = documents.iter().filter(|_| request.diff);
     let comparing =
         compared.map(|document| holdfast_apply::diff::changes(client, document, documents));
@@ -241,6 +250,7 @@ async fn apply_parsed_manifests(
         prune_any: request.prune_any,
         has_sessions: true,
         registry: registry.as_ref().map(|local| local as &dyn LocalRegistry),
+        validated_mark: Some(validated_mark),
     };
     let record = |phase: Phase, done: usize| progress.record(phase, done);
     let report = holdfast_apply::apply(client, documents, options, &record).await?;

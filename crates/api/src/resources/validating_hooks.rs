@@ -8,6 +8,7 @@
 //! Nothing is recorded for a kind without hooks. Its first hook does not see the writes of a batch that an
 //! agent has already validated.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -25,6 +26,7 @@ use holdfast_wire::command::Proposal;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout_at};
 use tonic::Code;
+use tonic::metadata::AsciiMetadataValue;
 
 use crate::access::approvals::with_note;
 use crate::resources::dry_run::SessionRef;
@@ -117,7 +119,7 @@ pub(crate) async fn validate<T: Sync>(
         Some(session) if session.is_inherited => return Ok(()),
         // A hook that this agent learned of only later would stop the batch half written.
         Some(_) => context.dry_run_view(call.session, call.within).await?,
-        None if call.is_validated => return Ok(()),
+        None if was_validated_without_hooks(call, proposed.kind()) => return Ok(()),
         None => context.latest(),
     };
     if hooks_for_kind(&view, proposed.kind()).is_empty() {
@@ -223,16 +225,31 @@ impl ValidationContext<'_> {
     }
 }
 
+fn declared_hooks(view: &View) -> impl Iterator<Item = (&ResourceName, &Hook)> {
+    ResourceKind::Hook.among(&view.resources).filter_map(|(key, state)| match &state.spec {
+        ResourceSpec::Hook(hook) => Some((&key.name, hook)),
+        _ => None,
+    })
+}
+
 /// Returns the hooks that validate a kind.
 pub(super) fn hooks_for_kind<'a>(view: &'a View, kind: &str) -> Vec<(&'a ResourceName, &'a Hook)> {
-    ResourceKind::Hook
-        .among(&view.resources)
-        .filter_map(|(key, state)| match &state.spec {
-            ResourceSpec::Hook(hook) => Some((&key.name, hook)),
-            _ => None,
-        })
+    declared_hooks(view)
         .filter(|(_, hook)| hook.validates.iter().any(|listed| listed == kind))
         .collect()
+}
+
+/// Lists the kinds that have a validating hook, for the writes of a batch that begins now.
+pub(super) fn validated_mark(view: &View) -> AsciiMetadataValue {
+    let validated = declared_hooks(view).flat_map(|(_, hook)| &hook.validates);
+    let kinds: BTreeSet<&str> = validated.map(String::as_str).collect();
+    Vec::from_iter(kinds).join(",").parse().expect("the names of kinds are ASCII")
+}
+
+/// Returns `true` for a write whose batch began before the first hook of its kind, and passed validation.
+fn was_validated_without_hooks<T>(call: &Call<T>, kind: &str) -> bool {
+    let kinds = call.validated_mark.as_ref().and_then(|mark| mark.to_str().ok());
+    kinds.is_some_and(|kinds| kinds.split(',').all(|listed| listed != kind))
 }
 
 fn require_success(hook: &ResourceName, result: &CallResult) -> Result<(), Refusal> {

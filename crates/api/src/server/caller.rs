@@ -26,7 +26,7 @@ use holdfast_wire::pb::v1::{self as pb, ChangeNote};
 use holdfast_wire::tls::{Identity, ServerTls};
 use prost::Message as _;
 use tonic::codegen::http::HeaderMap;
-use tonic::metadata::BinaryMetadataValue;
+use tonic::metadata::{AsciiMetadataValue, BinaryMetadataValue};
 use tonic::service::Interceptor;
 use tonic::{Code, Request, Status};
 
@@ -122,8 +122,8 @@ pub(crate) struct Call<T> {
     pub(crate) receipt: EmergencyReceipt,
     /// The dry-run session that takes the change instead of the group.
     pub(crate) session: Option<SessionRef>,
-    /// Whether the agent that runs the request's batch has validated all of it.
-    pub(crate) is_validated: bool,
+    /// The value of [`VALIDATED_METADATA`].
+    pub(crate) validated_mark: Option<AsciiMetadataValue>,
     pub(crate) body: T,
 }
 
@@ -149,9 +149,9 @@ impl<T> Call<T> {
         if let Some(session) = &mut session {
             session.may_block = request.extensions().get::<DedicatedThreadMarker>().is_some();
         }
-        let is_validated = request.metadata().contains_key(VALIDATED_METADATA);
+        let validated_mark = request.metadata().get(VALIDATED_METADATA).cloned();
         let body = request.into_inner();
-        Ok(Self { caller, within, note, intent, receipt, session, is_validated, body })
+        Ok(Self { caller, within, note, intent, receipt, session, validated_mark, body })
     }
 }
 
@@ -183,8 +183,8 @@ impl Interceptor for CallerAdmission {
     fn call(&mut self, mut request: Request<()>) -> Result<Request<()>, Status> {
         let origin = request.extensions().get::<Origin>().cloned();
         let origin = origin.expect("the server gives each request its origin");
-        // Only agents can name a caller; `identify` refuses anyone else who does so with a credential.
-        if !request.metadata().contains_key(CALLER_METADATA) {
+        // Except in clear text, `identify` refuses anyone but an agent who names a caller.
+        if matches!(origin, Origin::Plain(_)) || !request.metadata().contains_key(CALLER_METADATA) {
             request.metadata_mut().remove(VALIDATED_METADATA);
         }
         let identified =

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use holdfast_manifest::sample::{self, SERVICE, ZONE};
 use holdfast_ops::resource::{Hook, Resource, ResourceKind};
 use holdfast_state::recovery::hook_call::{CallResult, CallStatus};
-use holdfast_state::{Actor, Command};
+use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::ResourceName;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
@@ -20,8 +20,9 @@ use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Notify;
-use tonic::Request;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
+use tonic::{Extensions, Request};
 
 use super::access::person;
 use super::bearer::Secured;
@@ -29,6 +30,7 @@ use super::fixture::{Node, apply, deps, id};
 use super::manifests::{batch, document, in_session, receiver, start, submit};
 use crate::consensus::Consensus as _;
 use crate::node::ChangeValidator;
+use crate::server::local::LocalApi;
 use crate::{ApiConfig, Deps};
 
 /// Refuses everything named `cart`. The hook `silent` never responds.
@@ -238,11 +240,14 @@ async fn the_first_hook_of_a_kind_does_not_stop_a_validated_batch() {
 async fn a_client_cannot_claim_that_its_request_was_validated() {
     let (_node, channel, _) = with_hook("policy").await;
     let cart = sample::service(&SERVICE.replace("shop", "cart"));
-    let mut request = Request::new(apply(cart.to_proto()));
-    request.metadata_mut().insert(VALIDATED_METADATA, "true".parse().expect("ASCII"));
-    let result = RegistryServiceClient::new(channel).apply_service(request).await;
-    let status = result.expect_err("the hook refuses it");
-    assert!(status.message().contains("needs a runbook"), "{status}");
+    let ann = Actor::new(ActorKind::Person, "ann");
+    for mut metadata in [MetadataMap::new(), LocalApi::acting_as(&ann)] {
+        metadata.insert(VALIDATED_METADATA, "Plan".parse().expect("ASCII"));
+        let request = Request::from_parts(metadata, Extensions::new(), apply(cart.to_proto()));
+        let result = RegistryServiceClient::new(channel.clone()).apply_service(request).await;
+        let status = result.expect_err("the hook refuses it");
+        assert!(status.message().contains("needs a runbook"), "{status}");
+    }
 }
 
 #[tokio::test]
