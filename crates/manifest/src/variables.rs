@@ -92,8 +92,8 @@ fn record_error(key: Option<&str>) {
 pub(super) fn next_step(key: Option<&str>) -> String {
     let key = key.unwrap_or("KEY");
     format!(
-        "add --set {key}=VALUE, or write ${{{key}:-DEFAULT}} and use --variables; $${{ then stands \
-         for the text ${{"
+        "add --set {key}=VALUE, or write ${{{key}:-DEFAULT}} and use --variables; to keep a \
+         literal ${{, write $${{"
     )
 }
 

@@ -13,8 +13,8 @@ use crate::server::context::Context;
 use crate::server::services::named;
 
 /// The next step after a failure. The stored address and keys are sealed, so people look at theirs.
-const CORRECT: &str = "check that the leader's host can reach the receiver; correct its address or key in your manifest, \
- then holdfast apply -f FILE";
+const CORRECT: &str = "correct the receiver's type, address or key in your manifest, then holdfast apply -f FILE; \
+    if it did not respond, check that the leader's host can reach it";
 /// The next step if a mail server or its token endpoint refuses the login.
 const LOG_IN: &str =
     "correct user, password or oauth in your manifest, then holdfast apply -f FILE";

@@ -86,7 +86,7 @@ async fn start(
                 let config = files.path(files::CONFIG);
                 let message = format!("the agent is configured but not running, because {why}");
                 return Err(Failure::new(Exit::Blocked, message).next(format!(
-                    "start `holdfast agent --config {}`, then repeat this command to finish",
+                    "start `holdfast agent --config {}`, give it a few seconds, then repeat this command to finish",
                     config.display()
                 )));
             }

@@ -318,6 +318,9 @@ impl Facts {
         urgent.or(advice).or(probe).or(clear).unwrap_or_else(|| match state(&self.line) {
             "up" if is_ready => format!("nothing to do; for the full reasoning: {details}"),
             "up" => format!("to enable automatic failover, fix the cause shown by: {details}"),
+            "unknown" => format!(
+                "a new endpoint is unknown until `rise` probes have passed; if this lasts longer: {details}"
+            ),
             _ => details.to_owned(),
         })
     }

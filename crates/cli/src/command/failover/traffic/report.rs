@@ -165,7 +165,7 @@ fn safety(now: &Situation, goal: &Goal) -> Option<String> {
         }
         (Mode::Approve, None) => "the failover waits for approval: failover.mode is approve".into(),
         (Mode::Enforce, None) => {
-            "automatic failover still uses any healthy pool, even a drained one".into()
+            "automatic failover still uses any healthy pool, including the one that was left".into()
         }
     };
     Some(format!("If pool {to} fails, {then}."))

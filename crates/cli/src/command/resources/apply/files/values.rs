@@ -74,7 +74,7 @@ fn unfilled(documents: &[Manifest]) -> Option<String> {
     let key = first?;
     Some(format!(
         "without --set, these variables are not substituted: {}; add --set {key}=VALUE, or \
-         --variables if they have defaults; $${{ then stands for the text ${{",
+         --variables if they have defaults; to keep a literal ${{, write $${{",
         humanize::first(&places, MAX_NAMED)
     ))
 }
