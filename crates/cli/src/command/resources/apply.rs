@@ -105,10 +105,11 @@ pub(crate) async fn run(args: &Args, session: &Session) -> Outcome {
         prune_any: args.prune_any,
         ..Options::default()
     };
-    let results = Box::pin(submit::submit(&client, &documents, &mut options)).await?;
+    let submission = Box::pin(submit::submit(&client, &documents, &mut options)).await?;
+    let results = &submission.report;
     let applied = results.applied();
-    let deleted = report::pruned_objects(&results);
-    let stopped = partial_failure::failure(&results, &documents, validate_only);
+    let deleted = report::pruned_objects(results);
+    let stopped = partial_failure::failure(&submission, &documents, validate_only);
     let changed = !deleted.is_empty() || applied.iter().any(|one| one.changed);
     let may_wait = changed || stopped.as_ref().is_some_and(Failure::is_open);
     let trial = match may_wait && !validate_only {

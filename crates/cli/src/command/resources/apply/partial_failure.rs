@@ -1,8 +1,9 @@
 //! The error for a partially completed apply, with the result of each part.
 
-use holdfast_apply::{Report, Sent, name_of};
+use holdfast_apply::{Sent, name_of};
 use holdfast_state::resources::revision::DeclarationKey;
 
+use super::submit::Submission;
 use crate::exit::Exit;
 use crate::failure::Failure;
 use crate::humanize;
@@ -38,17 +39,23 @@ impl End {
 
 /// Returns the first failure of a run, with its other refusals and the result of each part.
 pub(super) fn failure(
-    report: &Report,
+    submission: &Submission,
     documents: &[Manifest],
     validate_only: bool,
 ) -> Option<Failure> {
+    let Submission { report, has_unknown_writes } = submission;
     let mut failures = report.failures();
     let mut first = failures.next()?.clone();
     let refusals = failures.filter(|it| it.exit() != Exit::Unavailable && !it.awaits_approval());
     for other in refusals.take(MAX_NAMED) {
         first = first.fact("also:", other.message().to_owned());
     }
-    let ends = of(documents, &report.documents, &report.surplus, &report.deletions);
+    let mut ends = of(documents, &report.documents, &report.surplus, &report.deletions);
+    for (_, end) in &mut ends {
+        if *has_unknown_writes && *end == End::Unsent {
+            *end = End::Unknown;
+        }
+    }
     Some(with_parts(first, &ends, validate_only))
 }
 
