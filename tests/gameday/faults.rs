@@ -116,6 +116,7 @@ pub(crate) fn kill_site<'a>(
     deployment.log("the site is dark, with its agent and the leader");
     deployment.agents.power_off(PRIMARY.region);
     for trial in affected {
+        trial.had_errors = matches!(trial.fault, Fault::Errors(_));
         trial.fault = Fault::Outage(Outage::BlackHole);
         trial.injected_at = now;
     }

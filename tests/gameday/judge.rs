@@ -154,6 +154,8 @@ pub(crate) fn status(trial: &Trial, service: &Service, moved: bool, status: &Sta
     ensure!(row.active_pool == pool, "DNS returns {pool}, but status shows {row:?}");
     let fits = match expected(trial) {
         Expected::Nothing => row.state == "UP" && row.all_up,
+        // Its failure ratio can take such a server out of DNS before it is declared down.
+        Expected::Failover if trial.had_errors => row.state == "DEGRADED",
         Expected::Failover => row.state == "DEGRADED" && !row.all_up,
         _ => row.state == "UP" || row.state == "DEGRADED",
     };

@@ -22,6 +22,8 @@ pub(crate) struct Trial {
     /// When the injection began; until then, when the trial was prepared.
     pub injected_at: Instant,
     pub injection_took: Duration,
+    /// Whether the server was failing some requests when its site went dark.
+    pub had_errors: bool,
 }
 
 impl Trial {
@@ -45,6 +47,7 @@ pub(crate) fn prepare(deployment: &Deployment, plan: &[(Shape, Fault)]) -> Resul
             fault,
             injected_at: Instant::now(),
             injection_took: Duration::ZERO,
+            had_errors: false,
         })
     });
     trials.collect()
