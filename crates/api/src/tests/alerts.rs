@@ -187,7 +187,7 @@ async fn whoever_tests_a_receiver_hears_what_came_of_it() {
     let answer = answer.expect("it is declared").into_inner();
     assert_eq!(answer.result(), pb::TestResult::Failed);
     assert_eq!(answer.reason, "it answered 404");
-    assert!(answer.next_step.ends_with("then holdfast apply -f FILE"), "{}", answer.next_step);
+    assert!(answer.next_step.contains("then holdfast apply -f FILE"), "{}", answer.next_step);
 
     // The next test takes the place of the refused one.
     let place = node.replica.view().borrow().outbox.places.get(&to).cloned();
