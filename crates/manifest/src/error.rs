@@ -101,7 +101,7 @@ impl ManifestError {
             Self::UnknownFormat { .. } => "rename the file",
             Self::Shape { cause: ErrorCause::Variable { key }, .. }
             | Self::Impossible { cause: ErrorCause::Variable { key }, .. } => {
-                return format!("{}; nothing was sent", variables::next_step(key.as_deref()));
+                &variables::unset_variable_advice(key.as_deref())
             }
             Self::Impossible { error, .. } => error.remedy().unwrap_or("correct the manifest"),
             _ => "correct the manifest",

@@ -82,7 +82,7 @@ pub use self::quotes::has_typographic_quotes;
 pub use self::resolver::{Attachments, MAX_FILE_BYTES, NoFiles, Resolver};
 use self::service::ServiceForm;
 pub use self::untrusted::{MAX_REQUEST_BYTES, MAX_REQUEST_DOCUMENTS, parse_untrusted};
-pub use self::variables::{keys_in, with_variables};
+pub use self::variables::{keys_in, unset_variable_advice, with_variables};
 use self::zone::{PreparsedRecords, ZoneForm};
 
 /// The JSON Schema of all manifests. A test generates it from the manifest types.
@@ -565,7 +565,7 @@ impl Document {
         let what = format!("{} {}", self.kind.label(), self.metadata.name);
         let impossible = |error| ManifestError::Impossible {
             number,
-            what,
+            what: what.clone(),
             error: parse_errors::explained(error),
             cause: ErrorCause::Other,
         };
@@ -580,16 +580,16 @@ impl Document {
             Form::Zone(form) => {
                 self.metadata.zone_name().and_then(|name| form.into_zone(name)).map(Manifest::Zone)
             }
-            Form::Plain(form) => self.metadata.resource_name().and_then(|name| {
+            Form::Plain(form) => {
+                let name = self.metadata.resource_name().map_err(impossible)?;
                 let resource = Resource { name, spec: form.0 };
-                match resource.validate() {
-                    Ok(()) => Ok(Manifest::Resource(resource)),
-                    Err(error) => {
-                        let error = parse_errors::counted(error, &resource.spec);
-                        Err(variables::quote_variable(error, resource))
-                    }
+                if let Err(error) = resource.validate() {
+                    let error = parse_errors::counted(error, &resource.spec);
+                    let key = variables::key_in_field(resource, &error.field);
+                    return Err(variables::attribute_to_variable(impossible(error), key));
                 }
-            }),
+                Ok(Manifest::Resource(resource))
+            }
         };
         manifest.map(|one| vec![one]).map_err(impossible)
     }

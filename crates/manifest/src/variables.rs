@@ -13,7 +13,7 @@ use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use self::unset::{explain_variable_error, quote_variable};
+pub(super) use self::unset::{attribute_to_variable, explain_variable_error, key_in_field};
 use crate::ErrorCause;
 
 /// What begins a variable.
@@ -89,7 +89,7 @@ fn record_error(key: Option<&str>) {
 }
 
 /// Returns the next step for a variable that cannot be filled.
-pub(super) fn next_step(key: Option<&str>) -> String {
+pub fn unset_variable_advice(key: Option<&str>) -> String {
     let key = key.unwrap_or("KEY");
     format!(
         "add --set {key}=VALUE, or write ${{{key}:-DEFAULT}} and use --variables; to keep a \

@@ -7,11 +7,17 @@ use super::{NOT_EXPANDED_MESSAGE, OPEN, current, keys_in};
 use crate::{ErrorCause, Manifest, ManifestError, TextPosition, parse_errors, to_json};
 
 /// The error of a manifest, in words about the variable that its value has.
-pub(crate) fn explain_variable_error(mut error: ManifestError, text: &str) -> ManifestError {
-    if !current(|variables| variables.are_text()) {
-        return error;
-    }
-    let Some(key) = unexpanded_key(&error, text).map(str::to_owned) else { return error };
+pub(crate) fn explain_variable_error(error: ManifestError, text: &str) -> ManifestError {
+    let key = unexpanded_key(&error, text).map(str::to_owned);
+    attribute_to_variable(error, key)
+}
+
+/// Makes a variable the cause of an error, if there is one and it was left as text.
+pub(crate) fn attribute_to_variable(
+    mut error: ManifestError,
+    key: Option<String>,
+) -> ManifestError {
+    let Some(key) = key.filter(|_| current(|variables| variables.are_text())) else { return error };
     if let ManifestError::Shape { message, cause, .. }
     | ManifestError::Impossible { error: SpecError { problem: message, .. }, cause, .. } =
         &mut error
@@ -22,20 +28,12 @@ pub(crate) fn explain_variable_error(mut error: ManifestError, text: &str) -> Ma
     error
 }
 
-/// Quotes a variable of the rejected value, because an error never quotes a value that may be secret.
-pub(crate) fn quote_variable(error: SpecError, resource: Resource) -> SpecError {
-    if !current(|variables| variables.are_text()) {
-        return error;
-    }
-    let document = to_json(&Manifest::Resource(resource)).unwrap_or_default();
-    let pointer = format!("/spec/{}", error.field.replace(['.', '['], "/").replace(']', ""));
-    let value = document.pointer(&pointer).map(ToString::to_string).unwrap_or_default();
-    match keys_in(&value).next() {
-        Some(key) => {
-            SpecError { problem: format!("{}; it contains {OPEN}{key}}}", error.problem), ..error }
-        }
-        None => error,
-    }
+/// Returns the key of a variable in a field. Errors do not quote a value that may be secret.
+pub(crate) fn key_in_field(resource: Resource, field: &str) -> Option<String> {
+    let document = to_json(&Manifest::Resource(resource)).ok()?;
+    let pointer = format!("/spec/{}", field.replace(['.', '['], "/").replace(']', ""));
+    let value = document.pointer(&pointer)?.to_string();
+    keys_in(&value).next().map(str::to_owned)
 }
 
 /// Returns the key of a variable in the rejected value.

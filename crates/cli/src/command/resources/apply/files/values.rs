@@ -73,9 +73,9 @@ fn unfilled(documents: &[Manifest]) -> Option<String> {
     }
     let key = first?;
     Some(format!(
-        "without --set, these variables are not substituted: {}; add --set {key}=VALUE, or \
-         --variables if they have defaults; to keep a literal ${{, write $${{",
-        humanize::first(&places, MAX_NAMED)
+        "without --set, these variables are not substituted: {}; {}",
+        humanize::first(&places, MAX_NAMED),
+        manifest::unset_variable_advice(Some(&key))
     ))
 }
 
@@ -187,7 +187,7 @@ mod tests {
         let told = told.expect("two stay text");
         let places = "${SPF} in records[example.test].data[0] of zone example.test, ${P} in checks[tcp].path of service shop;";
         assert!(told.contains(places), "{told}");
-        assert!(told.contains("add --set SPF=VALUE, or --variables"), "{told}");
+        assert!(told.contains("add --set SPF=VALUE, or write ${SPF:-DEFAULT}"), "{told}");
         assert_eq!(judged(&format!("# ${{ENV}} is a comment\n{SERVICE}")), None);
         assert_eq!(judged(SERVICE), None);
     }
