@@ -160,6 +160,12 @@ fn the_feed_is_bounded_and_says_when_it_has_forgotten() {
     };
     let zone = holdfast_types::spec::Zone::from_proto(zone()).expect("it is possible");
     propose(&mut state, Command::ApplyZone { zone, if_revision: None });
+    // A small group reaches its limit of endpoints first.
+    for number in 0..1024 {
+        let spec = service(&format!("other-{number}"));
+        let service = holdfast_types::spec::Service::from_proto(spec).expect("it is possible");
+        propose(&mut state, Command::ApplyService { service, if_revision: None });
+    }
     let feed = Feed::new(state.view());
     let start = state.index();
     for i in 0..=MAX_CHANGES {
