@@ -9,6 +9,7 @@ use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::gates::ChangeMotive;
+use super::health::has_min_up_endpoints;
 use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, Selection};
 use crate::quorum::Verdict;
@@ -133,13 +134,21 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Replaces a home pool that is down: by the serving pool, or else by the first standby.
+    ///
+    /// If no pool is up, a serving pool without verdicts becomes home. Otherwise the old home could
+    /// recover only by a failback, and an address family that needs it would wait for those gates.
     fn replace_down_home_pool(&self, mut memory: RoutingMemory<'a>) -> RoutingMemory<'a> {
         if memory.home.is_some_and(|home| self.is_down(home, &memory)) {
             let was_up = |pool: &&Pool| self.was_pool_up(pool, &memory);
-            let serving = memory.serving.filter(|_| self.pin.is_none()).filter(was_up);
+            let may_be_up = |it: &Endpoint| {
+                self.is_usable(it, &memory) && self.last_verdict(&it.name) != Verdict::Down
+            };
+            let serving = memory.serving.filter(|_| self.pin.is_none());
             memory.home = serving
+                .filter(was_up)
                 .or_else(|| self.first_up(&memory))
                 .or_else(|| self.standbys().find(was_up))
+                .or_else(|| serving.filter(|pool| has_min_up_endpoints(pool, may_be_up)))
                 .or(memory.home);
         }
         self.fail_over_missing_family(&mut memory);

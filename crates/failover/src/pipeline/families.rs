@@ -131,8 +131,12 @@ impl<'a> Pipeline<'a> {
         may_move: bool,
     ) -> Option<&'a Pool> {
         memory.home?;
-        let answered =
-            self.previously_served_endpoints(family).filter_map(|it| self.pool(Some(&it.pool)));
+        // A failed endpoint that was only the last resort gives its pool no claim.
+        let was_all_down = self.inputs.previous.answer.is_all_down_in(family);
+        let answered = self
+            .previously_served_endpoints(family)
+            .filter(|it| !(was_all_down && self.has_failed(&it.endpoint)))
+            .filter_map(|it| self.pool(Some(&it.pool)));
         let mut present = memory.family_pool.into_iter().chain(answered);
         present.find(|pool| self.can_serve_family(pool, family, memory)).or_else(|| {
             // A held move to another region must not hold the move of the other family.
@@ -257,7 +261,7 @@ impl<'a> Pipeline<'a> {
         // The all-down policy must not make a move that a gate holds.
         if self.pools.iter().any(|pool| self.can_serve_family(pool, Ipv4, memory)) {
             let kept = reachable.into_iter().filter(|(_, endpoint)| self.was_served(endpoint));
-            return (kept.map(serve).collect(), Basis::AllDown);
+            return (self.without_excluded_endpoints(kept.collect()), Basis::AllDown);
         }
         // The primary has only IPv6, and a standby would refuse the writes of dual-stack clients.
         let has_fallback = matches!(spec.failover.all_down, AllDown::Fallback(_));

@@ -7,7 +7,7 @@ use holdfast_failover::host_names::ResolvedHost;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::spec::{Address, AddressFamily};
 
-use super::{Brake, Course, Fate, Order, Rule, World, active};
+use super::{Brake, Case, Course, Fate, Order, Rule, World, active};
 
 /// Gives each endpoint an address by the end of its description: `4`, `6`, or `h` for a host name with both.
 fn world<const N: usize>(endpoints: [&str; N]) -> World<N> {
@@ -97,8 +97,17 @@ fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule
 
 fn hold_rules<const N: usize>(endpoints: [&str; N], kinds: usize) {
     let world = world(endpoints);
-    let (states, mut broken, mut separate) = (world.states(), BTreeMap::new(), 0);
-    for case in world.cases(kinds) {
+    hold_rules_in(&world, world.cases(kinds));
+}
+
+fn hold_rules_in<'a, const N: usize>(
+    world: &World<N>,
+    cases: impl IntoIterator<Item = Case<'a, N>>,
+) {
+    let states = world.states();
+    let mut broken = BTreeMap::new();
+    let mut separate = 0;
+    for case in cases {
         for before in &states {
             let decision = case.decide(&before.automatic, &before.selection);
             let course = Course::new(&case, before, &decision);
@@ -121,8 +130,21 @@ fn hold_rules<const N: usize>(endpoints: [&str; N], kinds: usize) {
             }
         }
     }
-    assert!(broken.is_empty(), "{endpoints:?}: {broken:#?}");
-    assert!(separate > 0, "{endpoints:?}: no family failed over");
+    let pools = &world.enforcing.pools;
+    assert!(broken.is_empty(), "{pools:?}: {broken:#?}");
+    assert!(separate > 0, "{pools:?}: no family failed over");
+}
+
+#[test]
+fn the_rules_hold_in_a_cooldown_without_verdicts_and_beside_a_stale_failure() {
+    let [up, down, unknown, _, stale_down] = super::STANDINGS;
+    let world = world(["e1:4", "e2:6", "u1:h"]);
+    let cases = [
+        Case::new(&world, [unknown, down, up], (Order::None, Brake::Cooldown)),
+        Case::new(&world, [up, up, stale_down], (Order::ForceDownE1, Brake::None)),
+        Case::new(&world, [down, up, stale_down], (Order::None, Brake::None)),
+    ];
+    hold_rules_in(&world, cases);
 }
 
 #[test]
