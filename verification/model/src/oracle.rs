@@ -188,7 +188,7 @@ impl World {
     /// S3 and L2: holds a verdict of down against the raw probes.
     fn check_down(&self, group: usize, site: usize, evidence: &[Evidence]) -> Step {
         let (seats, target) = (&self.groups[group].seats, &self.catalogue.sites[site].target);
-        self.show(|| format!("group {group} says that {target} is down"));
+        self.show(|| format!("group {group} says that {target} is down: {evidence:?}"));
         let raw = |seat: &usize| &self.oracle.raw[*seat][site];
         for opinion in evidence.iter().filter(|opinion| opinion.state == ObserverState::Down) {
             let seat = seats.iter().find(|seat| id_of(self.seats[**seat].agent) == opinion.agent);
