@@ -15,7 +15,7 @@ use holdfast_failover::sample::{
 use holdfast_failover::sampler::Sampler;
 use holdfast_failover::stagger::Stagger;
 use holdfast_state::Command;
-use holdfast_types::{BootId, Timestamp};
+use holdfast_types::{BootId, EndpointName, Timestamp};
 use rand::Rng as _;
 
 use crate::net::Meets;
@@ -51,6 +51,7 @@ struct Running {
 
 /// One site on the schedule of an observer.
 struct Slot {
+    endpoint: EndpointName,
     sampler: Sampler,
     fingerprint: u64,
     phase: Micros,
@@ -99,7 +100,8 @@ impl Slot {
 }
 
 impl World {
-    /// Probes what the seat's view declares.
+    /// Probes what the seat's view declares. As in the agent, a renamed endpoint is a new target,
+    /// which is reported as soon as it has a result.
     pub(crate) fn follow_view(&mut self, seat: usize) {
         let view = self.seats[seat].view.clone();
         for site in 0..self.catalogue.sites.len() {
@@ -107,21 +109,27 @@ impl World {
             let status = view.services.get(&target.service);
             let mut endpoints = status.into_iter().flat_map(|status| &status.endpoints);
             let endpoint = endpoints.find(|one| self.catalogue.sites[site].is_named(&one.endpoint));
-            let fingerprint = endpoint.map(|one| one.checks[0].fingerprint);
             let observer = &mut self.seats[seat].observer;
-            match (&mut observer.slots[site], fingerprint) {
-                (slot, None) => *slot = None,
-                (None, Some(fingerprint)) => self.add_slot(seat, site, fingerprint),
-                (Some(slot), Some(new)) if slot.fingerprint != new => {
-                    slot.fingerprint = new;
-                    observer.changed.insert(site);
+            let Some(declared) = endpoint else {
+                observer.slots[site] = None;
+                continue;
+            };
+            let fingerprint = declared.checks[0].fingerprint;
+            match &mut observer.slots[site] {
+                Some(slot) if slot.endpoint == declared.endpoint => {
+                    if std::mem::replace(&mut slot.fingerprint, fingerprint) != fingerprint {
+                        observer.changed.insert(site);
+                    }
                 }
-                _ => {}
+                _ => {
+                    observer.changed.remove(&site);
+                    self.add_slot(seat, site, declared.endpoint.clone(), fingerprint);
+                }
             }
         }
     }
 
-    fn add_slot(&mut self, seat: usize, site: usize, fingerprint: u64) {
+    fn add_slot(&mut self, seat: usize, site: usize, endpoint: EndpointName, fingerprint: u64) {
         let (known, at) = (&self.seats[seat], &self.catalogue.sites[site]);
         let check = &self.catalogue.services[at.service].spec.checks[0];
         let interval = self.swarm.interval_ms * MS;
@@ -131,6 +139,7 @@ impl World {
             None => self.dice.random_range(0..interval),
         };
         self.seats[seat].observer.slots[site] = Some(Slot {
+            endpoint,
             sampler: Sampler::new(check),
             fingerprint,
             phase,
