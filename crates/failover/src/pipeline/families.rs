@@ -47,7 +47,7 @@ impl<'a> Pipeline<'a> {
             family
         } else {
             memory.family_pool = None;
-            return main;
+            return self.with_ipv4_in_total_outage(main, memory);
         };
         let (served, basis) = match (memory.family_pool, family) {
             (Some(pool), _) => {
@@ -63,6 +63,19 @@ impl<'a> Pipeline<'a> {
             let endpoints = served.iter().map(|served| served.endpoint.clone()).collect();
             let pool = memory.family_pool.map(|pool| pool.name.clone());
             main.family = Some(Box::new(FamilyAnswer { family, pool, endpoints, basis }));
+            main.served.extend(served);
+        }
+        main
+    }
+
+    /// Adds IPv4 to an answer of the all-down policy that has only IPv6.
+    fn with_ipv4_in_total_outage(
+        &self,
+        mut main: Selection,
+        memory: &RoutingMemory<'a>,
+    ) -> Selection {
+        if main.basis == Basis::AllDown && self.answers(&main, Ipv6) && !self.answers(&main, Ipv4) {
+            let (served, _) = self.ipv4_last_resort(&main, memory);
             main.served.extend(served);
         }
         main

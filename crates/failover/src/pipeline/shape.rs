@@ -10,6 +10,7 @@ use super::{Pipeline, RoutingMemory, pin_in_force};
 use crate::capacity::FULL;
 use crate::decision::{Basis, Selection, Served};
 use crate::intent::{Intent, IntentEffect};
+use crate::quorum::Verdict;
 use crate::selection::{distribute_traffic_share, serve};
 
 /// An endpoint with its pool.
@@ -136,10 +137,21 @@ impl<'a> Pipeline<'a> {
             AllDown::FailOpen if self.inputs.limits.confines_fail_open => of_pool(serving),
             AllDown::FailOpen => Vec::new(),
         };
-        if candidates.is_empty() {
-            candidates.extend(spec.endpoints());
+        if candidates.is_empty() || self.should_fail_open_instead(&candidates) {
+            candidates = spec.endpoints().collect();
         }
         new_selection(serving, self.without_excluded_endpoints(candidates), Basis::AllDown)
+    }
+
+    /// Returns `true` if all that the policy has chosen is forced down, and others may replace it.
+    fn should_fail_open_instead(&self, chosen: &[Member<'a>]) -> bool {
+        let spec = self.inputs.spec;
+        let is_forced_down =
+            |(_, endpoint): &Member<'_>| self.forced.get(&endpoint.name) == Some(&Verdict::Down);
+        chosen.iter().all(is_forced_down)
+            && !self.inputs.limits.confines_fail_open
+            && !spec.follows_primary()
+            && spec.endpoints().any(|(_, endpoint)| !self.is_excluded(&endpoint.name))
     }
 
     /// Leaves out the endpoints that are avoided or forced down, unless all are.
