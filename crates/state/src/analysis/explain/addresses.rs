@@ -6,6 +6,7 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::Basis;
+use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::spec::AddressFamily;
@@ -32,6 +33,9 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
         let waits = blocked_move(status, family).filter(|_| failing == Some(family));
         let (outcome, why) = match selection.separate(family) {
             _ if served.is_empty() && waits.is_some() => ("down", "no address"),
+            _ if served.is_empty() && failing == Some(family) && is_any_up(status, family) => {
+                ("down", "no address: an override or a rule excludes their healthy endpoints")
+            }
             _ if served.is_empty() && failing == Some(family) => {
                 ("down", "no address: no endpoint can serve them")
             }
@@ -50,6 +54,15 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
         Reason::new("family", outcome, text).fact("family", family.label())
     };
     AddressFamily::ALL.map(reason).into()
+}
+
+/// Returns `true` if an endpoint with an address of this family passes its checks.
+fn is_any_up(status: &ServiceStatus, family: AddressFamily) -> bool {
+    let endpoints = status.spec.endpoints().map(|(_, endpoint)| endpoint);
+    endpoints
+        .filter(|endpoint| status.hosts.has(&endpoint.address, family))
+        .filter_map(|endpoint| status.endpoint(&endpoint.name))
+        .any(|endpoint| endpoint.verdict == Verdict::Up)
 }
 
 /// Returns a clause about the blocked move that would give a family a working address.
