@@ -34,6 +34,8 @@ pub struct Evidence {
     verdicts: BTreeMap<(ServiceId, EndpointName), Option<Verdict>>,
     /// `true` if the records began with the first one, so that every verdict was seen.
     complete: Option<bool>,
+    /// Services declared since the last view. A renamed endpoint keeps its verdict without a record.
+    redeclared: BTreeSet<ServiceId>,
     /// Endpoints that are ejected.
     ejected: BTreeSet<(ServiceId, EndpointName)>,
 }
@@ -106,6 +108,7 @@ impl Evidence {
                 Event::ServiceApplied { .. } => {
                     let known = self.verdicts.iter_mut().filter(|((of, _), _)| of == service);
                     known.for_each(|(_, verdict)| *verdict = None);
+                    self.redeclared.insert(service.clone());
                 }
                 Event::ServiceDeleted => self.verdicts.retain(|(of, _), _| of != service),
                 Event::EndpointDeregistered { endpoint } => {
@@ -126,6 +129,7 @@ impl Evidence {
 
     /// Reads the verdicts of a newly declared service from the view after the declaration.
     fn learn(&mut self, view: &View, service: &ServiceId) {
+        self.redeclared.remove(service);
         self.verdicts.retain(|(of, _), _| of != service);
         let status = view.services.get(service).into_iter();
         let known = status.flat_map(|status| &status.endpoints);
@@ -139,6 +143,7 @@ impl Evidence {
     fn verdict(&self, service: &ServiceId, endpoint: &EndpointName) -> Option<Verdict> {
         match self.verdicts.get(&(service.clone(), endpoint.clone())) {
             Some(known) => *known,
+            None if self.redeclared.contains(service) => None,
             None => (self.complete == Some(true)).then_some(Verdict::Unknown),
         }
     }

@@ -396,3 +396,22 @@ fn a_whole_history_can_be_shown_at_once() {
     });
     assert_eq!(at_once(false_verdict), Err(Property::S3));
 }
+
+#[test]
+fn a_move_away_from_a_renamed_endpoint_can_arrive_with_the_declaration() {
+    let mut history = history();
+    rewrite(&mut history, |event| {
+        if let Event::SelectionChanged { cause: Cause::Failed, from, .. } = event {
+            from.served[0].endpoint = "renamed".parse().expect("a label");
+        }
+    });
+    // The view after the declaration shows that no such endpoint is down.
+    let mut evidence = Evidence::default();
+    let one_by_one =
+        history.iter().try_for_each(|(view, records, _)| evidence.check(view, records));
+    assert_eq!(one_by_one.map_err(|violation| violation.property), Err(Property::S3));
+
+    let view = history.last().expect("it is not empty").0.clone();
+    let records: Vec<Record> = history.into_iter().flat_map(|(_, records, _)| records).collect();
+    assert_eq!(Evidence::default().check(&view, &records), Ok(()));
+}
