@@ -370,9 +370,7 @@ impl World {
     fn observation(&self, seat: usize, site: usize) -> Option<Observation> {
         let slot = self.seats[seat].observer.slots[site].as_ref()?;
         let site = &self.catalogue.sites[site];
-        let status = self.seats[seat].view.services.get(&site.target.service)?;
-        let declared = status.endpoints.iter().find(|one| site.is_named(&one.endpoint))?;
-        let target = Target { endpoint: declared.endpoint.clone(), ..site.target.clone() };
+        let target = Target { endpoint: slot.endpoint.clone(), ..site.target.clone() };
         let mut observation = slot.sampler.observation(target, slot.fingerprint);
         if slot.is_in_doubt() {
             (observation.state, observation.failure) = (ObserverState::Unknown, None);
