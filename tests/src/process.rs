@@ -47,7 +47,8 @@ impl Output {
     /// The standard output. Errors: the command failed, and what it said.
     pub fn ok(self) -> Result<String> {
         if self.code != 0 {
-            bail!("exit code {}: {}{}", self.code, self.stdout, self.stderr);
+            // The error comes first, because logs cut long output short.
+            bail!("exit code {}: {}{}", self.code, self.stderr, self.stdout);
         }
         Ok(self.stdout)
     }
