@@ -145,8 +145,13 @@ impl Stored {
         })
     }
 
+    /// `status` succeeds without a quorum too, and then dates its answer with `as_of`.
     fn await_leader(&self) -> Result<()> {
-        poll::until("a leader", LIMIT, || self.cli(&["--timeout", "2s", "status"])?.ok().map(drop))
+        poll::until("a leader", LIMIT, || {
+            let status = self.cli(&["--timeout", "2s", "--output", "json", "status"])?.json()?;
+            ensure!(status.get("as_of").is_none(), "no quorum confirms the status");
+            Ok(())
+        })
     }
 
     fn the_chain_goes_on(&self) -> Result<()> {
