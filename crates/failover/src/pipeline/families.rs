@@ -19,7 +19,6 @@ use super::shape::{Member, members};
 use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, FamilyAnswer, Selection, Served};
 use crate::intent::Precedence;
-use crate::quorum::Verdict;
 use crate::selection::{Admission, Families, serve};
 
 /// Returns `true` if one family can be left without an answer while the other has one.
@@ -274,7 +273,7 @@ impl<'a> Pipeline<'a> {
         // The all-down policy must not make a move that a gate holds.
         if self.pools.iter().any(|pool| self.can_serve_family(pool, Ipv4, memory)) {
             let kept = reachable.into_iter().filter(|(_, endpoint)| self.was_served(endpoint));
-            return (self.without_excluded_endpoints(kept.collect()), Basis::AllDown);
+            return (self.least_excluded_endpoints(kept.collect()), Basis::AllDown);
         }
         // The primary has only IPv6, and a standby would refuse the writes of dual-stack clients.
         let has_fallback = matches!(spec.failover.all_down, AllDown::Fallback(_));
@@ -288,7 +287,7 @@ impl<'a> Pipeline<'a> {
                 return (answer.served, Basis::AllDown);
             }
         }
-        (self.without_excluded_endpoints(reachable), Basis::AllDown)
+        (self.least_excluded_endpoints(reachable), Basis::AllDown)
     }
 
     /// Returns the best IPv4 endpoints that have not failed: the least avoided, and new ones last.
@@ -326,7 +325,7 @@ impl<'a> Pipeline<'a> {
     ) -> bool {
         !memory.is_removed(endpoint)
             && !self.is_usable(endpoint, memory)
-            && self.health(&endpoint.name).forced != Some(Verdict::Down)
+            && !self.is_forced_down(&endpoint.name)
     }
 
     /// Returns `true` if an address is of a family; never for a service that has only one.

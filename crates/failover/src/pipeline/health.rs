@@ -112,7 +112,11 @@ impl Pipeline<'_> {
 
     /// Returns `true` if an endpoint is avoided or forced down.
     pub(super) fn is_excluded(&self, endpoint: &EndpointName) -> bool {
-        self.avoided.contains_key(endpoint) || self.forced.get(endpoint) == Some(&Verdict::Down)
+        self.avoided.contains_key(endpoint) || self.is_forced_down(endpoint)
+    }
+
+    pub(super) fn is_forced_down(&self, endpoint: &EndpointName) -> bool {
+        self.forced.get(endpoint) == Some(&Verdict::Down)
     }
 
     /// Returns `true` if an endpoint is forced up, or is admitted and not forced down.

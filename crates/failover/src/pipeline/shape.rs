@@ -10,7 +10,6 @@ use super::{Pipeline, RoutingMemory, pin_in_force};
 use crate::capacity::FULL;
 use crate::decision::{Basis, Selection, Served};
 use crate::intent::{Intent, IntentEffect};
-use crate::quorum::Verdict;
 use crate::selection::{distribute_traffic_share, serve};
 
 /// An endpoint with its pool.
@@ -137,32 +136,33 @@ impl<'a> Pipeline<'a> {
             AllDown::FailOpen if self.inputs.limits.confines_fail_open => of_pool(serving),
             AllDown::FailOpen => Vec::new(),
         };
-        if candidates.is_empty() || self.should_fail_open_instead(&candidates) {
+        if candidates.is_empty() {
             candidates = spec.endpoints().collect();
         }
-        new_selection(serving, self.without_excluded_endpoints(candidates), Basis::AllDown)
-    }
-
-    /// Returns `true` if all that the policy has chosen is forced down, and others may replace it.
-    fn should_fail_open_instead(&self, chosen: &[Member<'a>]) -> bool {
-        let spec = self.inputs.spec;
-        let is_forced_down =
-            |(_, endpoint): &Member<'_>| self.forced.get(&endpoint.name) == Some(&Verdict::Down);
-        chosen.iter().all(is_forced_down)
-            && !self.inputs.limits.confines_fail_open
-            && !spec.follows_primary()
-            && spec.endpoints().any(|(_, endpoint)| !self.is_excluded(&endpoint.name))
-    }
-
-    /// Leaves out the endpoints that are avoided or forced down, unless all are.
-    pub(super) fn without_excluded_endpoints(
-        &self,
-        mut candidates: Vec<Member<'a>>,
-    ) -> Vec<Served> {
-        let is_included = |(_, endpoint): &Member<'_>| !self.is_excluded(&endpoint.name);
-        if candidates.iter().any(is_included) {
-            candidates.retain(is_included);
+        if self.are_all_forced_down(&candidates) {
+            let substitutes = match self.inputs.limits.confines_fail_open {
+                _ if spec.follows_primary() => Vec::new(),
+                true => of_pool(serving),
+                false => spec.endpoints().collect(),
+            };
+            if !self.are_all_forced_down(&substitutes) {
+                candidates = substitutes;
+            }
         }
+        new_selection(serving, self.least_excluded_endpoints(candidates), Basis::AllDown)
+    }
+
+    fn are_all_forced_down(&self, members: &[Member<'a>]) -> bool {
+        members.iter().all(|(_, endpoint)| self.is_forced_down(&endpoint.name))
+    }
+
+    /// Returns the endpoints without an override, or else those that are only avoided, or else all.
+    pub(super) fn least_excluded_endpoints(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
+        let exclusion = |(_, endpoint): &Member<'_>| {
+            (self.is_excluded(&endpoint.name), self.is_forced_down(&endpoint.name))
+        };
+        let least = candidates.iter().map(exclusion).min();
+        candidates.retain(|member| Some(exclusion(member)) == least);
         candidates.into_iter().map(serve).collect()
     }
 }
