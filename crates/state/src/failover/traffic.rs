@@ -302,7 +302,7 @@ impl State {
             }) && strongest_avoiding_intent(records, &it.pool, &it.endpoint).is_none()
         };
         let answer = &service.selection;
-        if answer.basis != Basis::AllDown && answer.served.iter().any(can_serve) {
+        if answer.served.iter().any(can_serve) {
             return service
                 .first_served_endpoint_in_scope(scope)
                 .map_or(Ok(()), |it| Err(missing_ipv4_rejection(it, request)));
