@@ -75,7 +75,7 @@ pub enum FailoverObstacle {
     NoHealthyStandby,
     /// Nothing else is up, and a standby has no health status yet.
     UncheckedStandby,
-    /// No healthy standby has IPv4, which the active pool serves.
+    /// No healthy standby has IPv4, although the service declares it.
     NoIpv4Standby,
     /// The switchover hook works on the guard of no healthy standby.
     GuardHook,
@@ -255,12 +255,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
     fn find_standbys(&self, active: &PoolName, readiness: &mut FailoverReadiness<'s>) {
         let spec = &self.status.spec;
         let has_ipv4 = |address| self.status.hosts.has(address, AddressFamily::Ipv4);
-        let serves_ipv4 = self
-            .status
-            .selection
-            .served
-            .iter()
-            .any(|it| it.pool == *active && has_ipv4(&it.address));
+        let needs_ipv4 = spec.endpoints().any(|(_, it)| has_ipv4(&it.address));
         let keeps_ipv4 = spec.endpoints().any(|(pool, it)| {
             pool.name != *active && has_ipv4(&it.address) && self.can_take_over(pool, it)
         });
@@ -292,7 +287,7 @@ impl<'s> ServiceWithOverrides<'s, '_> {
                 true => FailoverObstacle::UncheckedStandby,
                 false => FailoverObstacle::NoHealthyStandby,
             });
-        } else if serves_ipv4 && !keeps_ipv4 {
+        } else if needs_ipv4 && !keeps_ipv4 {
             readiness.obstacles.push(FailoverObstacle::NoIpv4Standby);
         } else if pools.is_empty() {
             readiness.obstacles.push(FailoverObstacle::CrossRegion);
