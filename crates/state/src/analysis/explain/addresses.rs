@@ -6,8 +6,11 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::Basis;
+use holdfast_failover::intent::IntentEffect;
+use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
+use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::spec::AddressFamily;
 
@@ -39,6 +42,9 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
             _ if served.is_empty() && failing == Some(family) => {
                 ("down", "no address: no endpoint can serve them")
             }
+            _ if served.is_empty() && is_any_excluded(status, family) => {
+                ("excluded", "no address: overrides exclude their endpoints")
+            }
             _ if served.is_empty() => ("none", "no address: no served endpoint has one"),
             _ if failing == Some(family) || selection.basis == Basis::AllDown => {
                 ("down", ", found down")
@@ -63,6 +69,23 @@ fn is_any_up(status: &ServiceStatus, family: AddressFamily) -> bool {
         .filter(|endpoint| status.hosts.has(&endpoint.address, family))
         .filter_map(|endpoint| status.endpoint(&endpoint.name))
         .any(|endpoint| endpoint.verdict == Verdict::Up)
+}
+
+/// Returns `true` if an override drains or forces down an endpoint of this family in a pool that serves.
+fn is_any_excluded(status: &ServiceStatus, family: AddressFamily) -> bool {
+    let records = &status.guidance.intents;
+    let is_excluded = |pool: &PoolName, endpoint: &EndpointName| {
+        let mut covering = records.iter().filter(|it| it.selector.covers(pool, endpoint));
+        covering.any(|it| it.has_active_effect(IntentEffect::ForceDown))
+            || strongest_avoiding_intent(records, pool, endpoint).is_some()
+    };
+    let active = status.selection.active.as_ref();
+    status
+        .spec
+        .endpoints()
+        .filter(|(pool, _)| active.is_none_or(|active| *active == pool.name))
+        .filter(|(_, endpoint)| status.hosts.has(&endpoint.address, family))
+        .any(|(pool, endpoint)| is_excluded(&pool.name, &endpoint.name))
 }
 
 /// Returns a clause about the blocked move that would give a family a working address.

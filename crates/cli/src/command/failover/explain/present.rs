@@ -24,7 +24,7 @@ const ATTEMPTS: usize = 3;
 /// The rules and outcomes of reasons that belong in the summary, the most important first.
 ///
 /// An empty outcome matches any.
-const SUMMARY_REASONS: [(&str, &str); 31] = [
+const SUMMARY_REASONS: [(&str, &str); 32] = [
     ("offline_order", ""),
     ("delivery", "behind"),
     ("authorization", "none"),
@@ -46,6 +46,7 @@ const SUMMARY_REASONS: [(&str, &str); 31] = [
     ("placement", ""),
     ("fault", ""),
     ("family", "down"),
+    ("family", "excluded"),
     ("host_name", "unresolved"),
     ("host_name", "stale"),
     ("reroute", ""),
