@@ -99,8 +99,9 @@ pub(super) fn describe(
         None => sentence::answer(it.as_ref()),
     });
     // The all-down policy may keep the endpoints that failed in the answer.
-    let kept = if all_down(&change.after).is_some() { &None } else { &change.after };
-    let left = difference(&change.before, kept);
+    let kept = live_endpoints(change.after.as_ref());
+    let mut left = live_endpoints(change.before.as_ref());
+    left.retain(|name| !kept.contains(name));
     let why = match change.cause() {
         pb::Cause::Recovered => match difference(&change.after, &change.before)[..] {
             [] if all_down(&change.before).is_some() => "an endpoint became healthy".to_owned(),
@@ -135,6 +136,16 @@ pub(super) fn describe(
 /// The selection, if the all-down policy made it.
 fn all_down(selection: &Option<pb::Selection>) -> Option<&pb::Selection> {
     selection.as_ref().filter(|it| it.basis() == pb::Basis::AllDown)
+}
+
+/// The endpoints of a selection, without those that the all-down policy chose for either family.
+fn live_endpoints(selection: Option<&pb::Selection>) -> Vec<&str> {
+    let Some(selection) = selection.filter(|it| it.basis() != pb::Basis::AllDown) else {
+        return Vec::new();
+    };
+    let dead_family = selection.family.as_ref().filter(|it| it.basis() == pb::Basis::AllDown);
+    let is_live = |name: &&String| dead_family.is_none_or(|it| !it.endpoints.contains(name));
+    selection.served.iter().map(|it| &it.endpoint).filter(is_live).map(String::as_str).collect()
 }
 
 /// The endpoints of one selection that another lacks.

@@ -320,6 +320,23 @@ fn a_held_failover_of_ipv6_names_the_endpoint_that_was_withdrawn() {
 }
 
 #[test]
+fn the_loss_of_an_address_family_names_its_last_failure() {
+    let mut loss = failed(2, &["e6", "u4"], &["e6", "e4", "u4"]);
+    if let Some(pb::Event { event: Some(Event::SelectionChanged(change)) }) = &mut loss.event {
+        change.after.as_mut().expect("an answer").family = Some(pb::FamilyAnswer {
+            family: pb::AddressFamily::Ipv4 as i32,
+            pool: None,
+            endpoints: vec!["e4".into(), "u4".into()],
+            basis: pb::Basis::AllDown as i32,
+        });
+    }
+    let failover = failed(1, &["e4", "e6"], &["e6", "u4"]);
+    let records = [went_down(1, "e4"), failover, went_down(2, "u4"), loss];
+    let (_, text) = super::failovers::describe(&records[3], &records, None, 0).expect("a change");
+    assert!(text.ends_with(": u4 failed check web"), "{text}");
+}
+
+#[test]
 fn a_note_is_the_problem_that_the_agent_names() {
     let mut abstention = reason("abstention", "denied", "it is denied; to fix it, allow it");
     abstention.facts.push(pb::Fact { name: "next_step".into(), value: "allow it".into() });
