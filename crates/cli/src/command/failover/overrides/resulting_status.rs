@@ -114,7 +114,8 @@ fn down(status: &pb::ServiceStatus, answered: bool) -> Vec<&str> {
 fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Option<String> {
     use pb::BlockReason::{Cooldown, HoldDown, Maintenance, ManualFailback, ServiceBudget};
     let blocked = status.blocked.as_ref()?;
-    let wanted = blocked.wanted.as_ref()?;
+    // The choice of the all-down policy is down too, so it takes nothing over.
+    let wanted = blocked.wanted.as_ref().filter(|it| it.basis() != pb::Basis::AllDown)?;
     let present = status.selection.clone().unwrap_or_default();
     let is_new = |one: &&pb::Served| !present.served.iter().any(|it| it.endpoint == one.endpoint);
     let pool = wanted.active.as_ref().filter(|pool| present.active.as_ref() != Some(*pool));
@@ -208,6 +209,16 @@ mod tests {
             told,
             ["us-2 returns in 1m00s, because the hold-down after recovery is still running"]
         );
+    }
+
+    #[test]
+    fn a_blocked_change_to_dead_endpoints_is_not_announced() {
+        let mut wanted = selection("us", "us-2");
+        wanted.set_basis(pb::Basis::AllDown);
+        let reason = pb::BlockReason::Paused.into();
+        let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted: Some(wanted) };
+        let status = status(pb::Verdict::Down, Some(blocked));
+        assert_eq!(lines(OverrideChange::Ordered(None), &status), [""; 0]);
     }
 
     #[test]
