@@ -30,8 +30,8 @@ use crate::view::View;
 /// Verdicts that one node's records have established.
 #[derive(Debug, Default)]
 pub struct Evidence {
-    /// Verdict on each endpoint; `None` if a declaration may have changed the endpoint.
-    verdicts: BTreeMap<(ServiceId, EndpointName), Option<Verdict>>,
+    /// Verdict on each endpoint.
+    verdicts: BTreeMap<(ServiceId, EndpointName), Verdict>,
     /// `true` if the records began with the first one, so that every verdict was seen.
     complete: Option<bool>,
     /// Services declared since the last view. A renamed endpoint keeps its verdict without a record.
@@ -97,7 +97,7 @@ impl Evidence {
                         let counted = recount(view, service, (endpoint, check), *to, evidence);
                         counted.map_err(|why| broken(Property::S3, what(why)))?;
                     }
-                    self.verdicts.insert((service.clone(), endpoint.clone()), Some(*to));
+                    self.verdicts.insert((service.clone(), endpoint.clone()), *to);
                 }
                 Event::EjectionChanged { endpoint, ejected: true, .. } => {
                     self.ejected.insert((service.clone(), endpoint.clone()));
@@ -106,8 +106,7 @@ impl Evidence {
                     self.ejected.remove(&(service.clone(), endpoint.clone()));
                 }
                 Event::ServiceApplied { .. } => {
-                    let known = self.verdicts.iter_mut().filter(|((of, _), _)| of == service);
-                    known.for_each(|(_, verdict)| *verdict = None);
+                    self.verdicts.retain(|(of, _), _| of != service);
                     self.redeclared.insert(service.clone());
                 }
                 Event::ServiceDeleted => self.verdicts.retain(|(of, _), _| of != service),
@@ -136,13 +135,13 @@ impl Evidence {
         self.ejected.retain(|(of, _)| of != service);
         let ejected = known.clone().filter(|one| one.ejected);
         self.ejected.extend(ejected.map(|one| (service.clone(), one.endpoint.clone())));
-        let known = known.map(|one| ((service.clone(), one.endpoint.clone()), Some(one.verdict)));
+        let known = known.map(|one| ((service.clone(), one.endpoint.clone()), one.verdict));
         self.verdicts.extend(known);
     }
 
     fn verdict(&self, service: &ServiceId, endpoint: &EndpointName) -> Option<Verdict> {
         match self.verdicts.get(&(service.clone(), endpoint.clone())) {
-            Some(known) => *known,
+            Some(known) => Some(*known),
             None if self.redeclared.contains(service) => None,
             None => (self.complete == Some(true)).then_some(Verdict::Unknown),
         }
