@@ -21,9 +21,9 @@ use holdfast_failover::overrides::{FAILOVER_REASON, Override, Scope, TrafficGoal
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::placement::GuidanceChange;
 use holdfast_failover::quorum::Verdict;
-use holdfast_types::id::{PoolName, ResourceName, ServiceId};
+use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use holdfast_types::spec::AddressFamily::Ipv4;
-use holdfast_types::spec::Endpoint;
+use holdfast_types::spec::{Endpoint, Pool};
 
 use super::preview::AnswerChange;
 use crate::log::command::{Rejection, Reply};
@@ -295,11 +295,12 @@ impl State {
         request: &TrafficRequest<'_>,
     ) -> Result<(), Rejection> {
         let records = &service.guidance.intents;
+        let is_fit = |pool: &Pool, endpoint: &EndpointName| {
+            self.forced_or_fresh_verdict(service, pool, endpoint) == Verdict::Up
+                && strongest_avoiding_intent(records, &pool.name, endpoint).is_none()
+        };
         let can_serve = |it: &Served| {
-            let pool = service.pool_named(&it.pool);
-            pool.is_some_and(|pool| {
-                self.forced_or_fresh_verdict(service, pool, &it.endpoint) == Verdict::Up
-            }) && strongest_avoiding_intent(records, &it.pool, &it.endpoint).is_none()
+            service.pool_named(&it.pool).is_some_and(|pool| is_fit(pool, &it.endpoint))
         };
         let answer = &service.selection;
         if answer.served.iter().any(can_serve) {
@@ -322,6 +323,14 @@ impl State {
                 why,
                 format!("move the traffic first: holdfast failover {} --to POOL", request.service),
             ));
+        }
+        if let Some(blocked) = &service.blocked
+            && let Some((_, fit)) =
+                service.spec.endpoints().find(|(pool, it)| is_fit(pool, &it.name))
+        {
+            let reason = blocked.reason.explanation();
+            let why = format!("{} is healthy but cannot take over, because {reason}", fit.name);
+            return Err(request.rejection(why, request.explain_command_hint()));
         }
         Err(request.rejection(
             "nothing else is healthy and undrained, so it would stay in DNS",
