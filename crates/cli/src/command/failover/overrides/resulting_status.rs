@@ -140,6 +140,10 @@ fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Optio
     if matches!(blocked.reason(), pb::BlockReason::Approval | pb::BlockReason::Capacity) {
         return Some(format!("{told}: holdfast service approve {service} --to {pool} --reason …"));
     }
+    // A pin holds both address families, so it would take IPv4 from the pool that answers it.
+    if wanted.family.as_ref().is_some_and(|it| it.family() == pb::AddressFamily::Ipv4) {
+        return Some(told);
+    }
     // Once a shorter order has ended, the pool would have to wait again.
     let minutes = left.unwrap_or(HOUR_MS).div_ceil(MINUTE_MS).max(1);
     Some(format!(
@@ -219,6 +223,19 @@ mod tests {
         let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted: Some(wanted) };
         let status = status(pb::Verdict::Down, Some(blocked));
         assert_eq!(lines(OverrideChange::Ordered(None), &status), [""; 0]);
+    }
+
+    #[test]
+    fn no_pin_is_suggested_for_a_pool_that_cannot_serve_ipv4() {
+        let family = pb::AddressFamily::Ipv4.into();
+        let family = Some(pb::FamilyAnswer { family, ..Default::default() });
+        let wanted = Some(pb::Selection { family, ..selection("eu", "eu-1") });
+        let reason = pb::BlockReason::HoldDown.into();
+        let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted };
+        assert_eq!(
+            lines(OverrideChange::Ended, &status(pb::Verdict::Up, Some(blocked))),
+            ["eu returns in 1m00s, because the hold-down after recovery is still running"]
+        );
     }
 
     #[test]

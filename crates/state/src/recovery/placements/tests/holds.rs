@@ -86,6 +86,29 @@ fn an_outage_is_no_way_around_a_manual_mode() {
 }
 
 #[test]
+fn a_pin_is_not_suggested_where_it_would_cut_off_ipv4() {
+    let mut shop = Shop::new(|service| {
+        service.failover.mode = Mode::Manual;
+        // Pool eu has both families, and pool us only IPv6.
+        let mut ipv6 = service.pools.pop().expect("pool ap").endpoints[0].clone();
+        ipv6.address = Address::Ip("fd00::1".parse().expect("an address"));
+        service.pools[0].endpoints.push(ipv6);
+        service.pools[1].endpoints[0].address = Address::Ip("fd00::2".parse().expect("an address"));
+    });
+    let advice = |shop: &mut Shop| {
+        assert_eq!(shop.brake(), Some(BlockReason::ManualMode));
+        shop.state.view().lifts(&shop.service().spec.id, BlockReason::ManualMode)
+    };
+    shop.down("ap");
+    assert_eq!(
+        advice(&mut shop),
+        "repair the endpoints that are down; do not pin pool us, which has no healthy IPv4 endpoint"
+    );
+    shop.down("eu");
+    assert_eq!(advice(&mut shop), "holdfast override set SERVICE --pin us --for 5m --reason …");
+}
+
+#[test]
 fn triggers_see_real_and_injected_failures_but_not_under_a_pause_or_on_silence() {
     let mut shop = Shop::new(|service| service.failover.mode = Mode::Manual);
     shop.down("ap");
