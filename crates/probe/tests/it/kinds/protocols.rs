@@ -185,3 +185,34 @@ fn bad_patterns_are_refused_with_their_field() {
         assert!(error.problem.contains(reason), "{}", error.problem);
     }
 }
+
+#[tokio::test]
+async fn tcp_checks() {
+    static FLOOD: [u8; 70_000] = [b'x'; 70_000];
+    let ask =
+        |send: &str, expect: &str| TcpCheck { send: send.into(), expect: expect.into(), ..tcp() };
+    let banner = servers::raw(|stream| servers::say(stream, b"220 ready\r\n")).await;
+    let closing = servers::raw(|stream| async { drop(stream) }).await;
+    let brief = servers::raw(|mut stream| async move {
+        use tokio::io::AsyncWriteExt as _;
+        let _ = stream.write_all(b"421 busy\r\n").await;
+        let _ = stream.shutdown().await;
+    })
+    .await;
+    let flood = servers::raw(|stream| servers::say(stream, &FLOOD)).await;
+    let hang = servers::raw(servers::hold).await;
+    let reset = servers::raw(servers::reset).await;
+    for (case, at, check, want) in [
+        ("connects", hang, tcp(), Want::Pass),
+        ("banner", banner, ask("", "220"), Want::Pass),
+        ("refused", servers::nobody().await, tcp(), Want::Fail(P::Connect, K::Refused)),
+        ("reset", reset, ask("hi", "ok"), Want::Fail(P::FirstByte, K::Reset)),
+        ("closed", closing, ask("", "ok"), Want::Fail(P::FirstByte, K::Reset)),
+        ("silent", hang, ask("hi", "ok"), Want::Fail(P::FirstByte, K::Timeout)),
+        ("other words", brief, ask("", "220"), Want::Fail(P::Assert, K::Content)),
+        ("too many words", flood, ask("", "220"), Want::Abstain(Why::Invalid)),
+        ("other words, held open", banner, ask("", "250"), Want::Fail(P::Body, K::Timeout)),
+    ] {
+        expect(case, at, check, want).await;
+    }
+}

@@ -1,4 +1,4 @@
-//! Names and record data of DNS checks.
+//! Response codes, names and record data of DNS checks.
 
 use hickory_proto::rr::Name;
 use hickory_proto::rr::rdata::{MX, NULL, SOA, TXT};
@@ -92,5 +92,48 @@ async fn any_name_can_be_queried() {
         let name = DnsName::new(text).expect("valid");
         let check = DnsCheck { name, expect_data: vec![], ..check("NS", "") };
         tokio::join!(server, expect(text, at, check, Want::Pass));
+    }
+}
+
+#[tokio::test]
+async fn dns_checks() {
+    let ask = |rcode: &str, data: &[&str]| DnsCheck {
+        name: DnsName::new("shop.test").expect("valid"),
+        record_type: "a".into(),
+        expect_rcode: rcode.into(),
+        expect_data: data.iter().map(|data| (*data).into()).collect(),
+        ..DnsCheck::default()
+    };
+    let zone = Zone {
+        code: ResponseCode::NoError,
+        data: vec![RData::A(A::new(192, 0, 2, 1)), RData::A(A::new(192, 0, 2, 2))],
+        truncate: false,
+        spoof: false,
+    };
+    let at = servers::dns(zone.clone()).await;
+    let truncated = servers::dns(Zone { truncate: true, ..zone.clone() }).await;
+    let spoofed = servers::dns(Zone { spoof: true, ..zone.clone() }).await;
+    let gone = servers::dns(Zone { code: ResponseCode::NXDomain, data: vec![], ..zone }).await;
+    let mute = tokio::net::UdpSocket::bind("127.0.0.1:0").await.expect("free");
+    let mute_at = mute.local_addr().expect("bound");
+    let odd = DnsCheck { record_type: "NOPE".into(), ..ask("NOERROR", &[]) };
+    for (case, at, check, want) in [
+        ("answers", at, ask("NOERROR", &[]), Want::Pass),
+        ("expected data", at, ask("NOERROR", &["192.0.2.2", "192.0.2.1"]), Want::Pass),
+        ("other data", at, ask("NOERROR", &["192.0.2.3"]), Want::Fail(P::Assert, K::Content)),
+        ("over TCP", truncated, ask("NOERROR", &["192.0.2.1"]), Want::Pass),
+        ("past a forged answer", spoofed, ask("NOERROR", &["192.0.2.1"]), Want::Pass),
+        ("NXDOMAIN", gone, ask("NOERROR", &[]), Want::Fail(P::Assert, K::Status)),
+        ("NXDOMAIN expected", gone, ask("NXDOMAIN", &[]), Want::Pass),
+        ("mute", mute_at, ask("NOERROR", &[]), Want::Fail(P::FirstByte, K::Timeout)),
+        (
+            "nobody",
+            servers::nobody().await,
+            ask("NOERROR", &[]),
+            Want::Fail(P::FirstByte, K::Refused),
+        ),
+        ("unknown type", at, odd, Want::Abstain(Why::Invalid)),
+    ] {
+        expect(case, at, check, want).await;
     }
 }
