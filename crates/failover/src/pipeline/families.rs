@@ -261,12 +261,15 @@ impl<'a> Pipeline<'a> {
         // An override may move clients where a failure may not.
         let is_drained =
             |it: &Served| self.is_excluded(&it.endpoint) && !self.has_failed(&it.endpoint);
-        let may_move = !self.inputs.limits.confines_fail_open
-            || self.previously_served_endpoints(Ipv4).any(is_drained);
-        let reachable = self
+        let confined: Vec<Member<'a>> = self
             .all_endpoints_in_family(Ipv4)
-            .filter(|(pool, endpoint)| may_move || is_serving(pool) || self.was_served(endpoint));
-        let reachable: Vec<Member<'a>> = reachable.collect();
+            .filter(|(pool, endpoint)| is_serving(pool) || self.was_served(endpoint))
+            .collect();
+        let may_move = !self.inputs.limits.confines_fail_open
+            || self.previously_served_endpoints(Ipv4).any(is_drained)
+            || !confined.is_empty() && self.are_all_forced_down(&confined);
+        let reachable =
+            if may_move { self.all_endpoints_in_family(Ipv4).collect() } else { confined };
         if let Some(answer) = self.ipv4_fallback_endpoints(&reachable, memory) {
             return answer;
         }

@@ -139,20 +139,17 @@ impl<'a> Pipeline<'a> {
         if candidates.is_empty() {
             candidates = spec.endpoints().collect();
         }
-        if self.are_all_forced_down(&candidates) {
-            let substitutes = match self.inputs.limits.confines_fail_open {
-                _ if spec.follows_primary() => Vec::new(),
-                true => of_pool(serving),
-                false => spec.endpoints().collect(),
-            };
-            if !self.are_all_forced_down(&substitutes) {
-                candidates = substitutes;
-            }
+        // As with healthy pools, forcing one down may move clients where a failure may not.
+        if self.are_all_forced_down(&candidates) && !spec.follows_primary() {
+            let confined = self.inputs.limits.confines_fail_open.then(|| of_pool(serving));
+            let mut substitutes = confined.into_iter().chain([spec.endpoints().collect()]);
+            let substitute = substitutes.find(|members| !self.are_all_forced_down(members));
+            candidates = substitute.unwrap_or(candidates);
         }
         new_selection(serving, self.least_excluded_endpoints(candidates), Basis::AllDown)
     }
 
-    fn are_all_forced_down(&self, members: &[Member<'a>]) -> bool {
+    pub(super) fn are_all_forced_down(&self, members: &[Member<'a>]) -> bool {
         members.iter().all(|(_, endpoint)| self.is_forced_down(&endpoint.name))
     }
 
