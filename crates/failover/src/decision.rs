@@ -421,8 +421,8 @@ impl BlockReason {
             Self::Cooldown | Self::HoldDown => "wait, or holdfast failback SERVICE",
             Self::ManualFailback => "holdfast failback SERVICE",
             Self::ServiceBudget | Self::GroupBudget => {
-                "find the flapping endpoint (holdfast audit search), then holdfast override set \
-                 SERVICE --pin POOL …"
+                "find the flapping endpoint (holdfast audit search), then holdfast failover \
+                 SERVICE --to POOL"
             }
             Self::ObserveMode => "set failover.mode: enforce in the manifest",
             Self::Maintenance => "holdfast maintenance list, then holdfast maintenance end NAME",

@@ -529,7 +529,7 @@ fn selection_changed(e: &pb::SelectionChanged) -> String {
 fn all_down(e: &pb::SelectionChanged) -> String {
     e.all_down.as_ref().map_or(String::new(), |policy| {
         let policy = humanize::all_down(policy);
-        format!(": no endpoint is up, so the all-down policy applies: {policy}")
+        format!(": no healthy endpoint is in rotation, so the all-down policy applies: {policy}")
     })
 }
 

@@ -19,23 +19,22 @@ use holdfast_failover::input::{FailoverView, LatencyThresholds};
 use holdfast_failover::outages::Outages;
 use holdfast_failover::overrides::{Override, Pause};
 use holdfast_failover::pauses::{PausedPart, Pauses, pauses_of};
-use holdfast_failover::quorum::Verdict;
 use holdfast_failover::writer_lease::Authorizations;
 use holdfast_ops::alert::{AlertGroups, Alerts, Outbox};
 use holdfast_ops::incident::{Incidents, OutsideChanges};
 use holdfast_ops::resource::{Resources, Slo};
 use holdfast_ops::slo::{Objective, Objectives};
-use holdfast_types::id::{
-    AgentId, EndpointName, OverrideId, PoolName, RegionName, RequestId, ResourceName, ServiceId,
-};
+use holdfast_types::id::{AgentId, OverrideId, RegionName, RequestId, ResourceName, ServiceId};
 use holdfast_types::name::DnsName;
 use holdfast_types::shared_map::SharedMap;
-use holdfast_types::spec::{AddressFamily, Record, Settings, Zone};
+use holdfast_types::spec::{Record, Settings, Zone};
 use holdfast_types::time::Timestamp;
 use holdfast_types::zone::copied::Copied;
 
 use crate::access::rbac::Rights;
 use crate::analysis::advice::PROGRAM;
+use crate::analysis::remedies::step_in_manual_mode;
+use crate::analysis::summary::IntentReader;
 use crate::audit::chain::Head;
 use crate::recovery::drill::Drills;
 use crate::recovery::hook_call::HookCalls;
@@ -248,12 +247,11 @@ impl View {
             return alloc::format!("{program} maintenance end {window}");
         }
         if brake == BlockReason::ManualMode
-            && let Some(pool) = self.blocked_destination_without_ipv4(id)
+            && let Some(status) = self.services.get(id)
+            && let Some(step) =
+                step_in_manual_mode(status, &IntentReader::new(self).of(status), program)
         {
-            return alloc::format!(
-                "repair the endpoints that are down; do not pin pool {pool}, which has no healthy \
-                 IPv4 endpoint"
-            );
+            return step;
         }
         // The program is filled in before any name, because a name may contain it.
         let template = brake.next_step().replace(PROGRAM, program);
@@ -264,23 +262,6 @@ impl View {
             _ if brake.is_declared_hold() => self.fill_pool_and_rule(id, template),
             _ => template,
         }
-    }
-
-    /// Returns the destination of a blocked move, if pinning it would cut off IPv4 clients.
-    fn blocked_destination_without_ipv4(&self, id: &ServiceId) -> Option<&PoolName> {
-        let status = self.services.get(id)?;
-        let destination = status.selection.destination(&status.blocked.as_ref()?.wanted)?;
-        let is_up = |name: &EndpointName| {
-            status.endpoint(name).is_some_and(|endpoint| endpoint.verdict == Verdict::Up)
-        };
-        let pools_with_ipv4: Vec<&PoolName> = status
-            .spec
-            .endpoints()
-            .filter(|(_, it)| status.hosts.has(&it.address, AddressFamily::Ipv4) && is_up(&it.name))
-            .map(|(pool, _)| &pool.name)
-            .collect();
-        let cuts_off_ipv4 = !pools_with_ipv4.is_empty() && !pools_with_ipv4.contains(&destination);
-        cuts_off_ipv4.then_some(destination)
     }
 
     /// Returns the command that lifts a declared hold, with the pool and the rule in it.

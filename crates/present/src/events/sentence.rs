@@ -214,7 +214,7 @@ pub fn describe_move_with_cause(service: &str, e: &pb::SelectionChanged, why: &s
     };
     let text = format!("{service} {way}, because {why}");
     match e.all_down.as_ref().map(humanize::describe_all_down_effect) {
-        Some(effect) => format!("{text}: no endpoint is up, so {effect}"),
+        Some(effect) => format!("{text}: no healthy endpoint is in rotation, so {effect}"),
         None => text,
     }
 }
@@ -253,7 +253,15 @@ pub fn brake(reason: pb::BlockReason) -> &'static str {
 fn describe_blocked_change(wanted: Option<&pb::Selection>, reason: pb::BlockReason) -> String {
     use pb::BlockReason::{HoldDown, Maintenance, ManualFailback};
     let is_failback = matches!(reason, HoldDown | Maintenance | ManualFailback);
-    format!("{} to {}", if is_failback { "failback" } else { "failover" }, answer(wanted))
+    let change = if is_failback { "failback" } else { "failover" };
+    if let Some(pb::Selection { active: Some(active), family: Some(separate), .. }) = wanted
+        && let Some(pool) = &separate.pool
+    {
+        let moved = humanize::family(separate.family);
+        let other = if separate.family() == pb::AddressFamily::Ipv6 { "IPv4" } else { "IPv6" };
+        return format!("{change} to pool {pool} for {moved} (with {other} on pool {active})");
+    }
+    format!("{change} to {}", answer(wanted))
 }
 
 /// Says which change was blocked, and by what.
@@ -302,6 +310,18 @@ mod tests {
         assert!(text.ends_with("so all endpoints are served"), "{text}");
         let detail = "refused (os error 111), reset (os error 104)".to_owned();
         assert!(failure(&pb::Failure { detail, ..Default::default() }).ends_with("refused, reset"));
+    }
+
+    #[test]
+    fn a_blocked_change_names_the_pool_of_each_address_family() {
+        let family = pb::AddressFamily::Ipv6.into();
+        let family =
+            Some(pb::FamilyAnswer { family, pool: Some("us".into()), ..Default::default() });
+        let wanted = selection("eu", "e4").map(|main| pb::Selection { family, ..main });
+        assert_eq!(
+            describe_blocked_change(wanted.as_ref(), pb::BlockReason::ManualMode),
+            "failover to pool us for IPv6 (with IPv4 on pool eu)"
+        );
     }
 
     #[test]

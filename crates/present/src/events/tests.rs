@@ -50,7 +50,7 @@ fn a_move_onto_what_is_down_names_the_policy_that_chose() {
     ] {
         let moved = pb::SelectionChanged { all_down: Some(policy.to_proto()), ..moved.clone() };
         let expected = format!(
-            "pool eu (e1) → pool us (e2), because the endpoints it was serving are down: no endpoint is up, so the all-down policy applies: {named} (epoch 89)"
+            "pool eu (e1) → pool us (e2), because the endpoints it was serving are down: no healthy endpoint is in rotation, so the all-down policy applies: {named} (epoch 89)"
         );
         assert_eq!(selection_changed(&moved), expected);
     }

@@ -19,6 +19,7 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
+use super::remedies::overrides_causing_outage;
 use super::summary::{DeliverySummary, IntentReader, OverrideState, OverrideSummary, why_blocked};
 use crate::access::expiry;
 use crate::view::View;
@@ -368,8 +369,8 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     if let Some(outage) = writer_of(view, key).and_then(|it| it.outage.as_ref()) {
         return format!("{service} is not accepting writes, because {}{diagnosis}", outage.cause);
     }
-    let why = key.service().filter(|id| is_held(view, id)).and_then(|id| why_blocked(view, &id));
-    let why = why.or_else(|| pin_blocking_failover(view, key).map(|pin| pin.to_string()));
+    let held = key.service().filter(|id| is_held(view, id));
+    let why = describe_overrides_causing_outage(view, key).or_else(|| why_blocked(view, &held?));
     let why = delivery_causing_outage(view, key).map(|it| it.describe(view)).or(why);
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
@@ -497,16 +498,13 @@ fn strongest_pool_override(
     records.find(|record| record.has_active_effect(effect) && record.selector.covers_pool(&pool))
 }
 
-/// Returns the pin that keeps a service on its pool, although an endpoint elsewhere is up.
-fn pin_blocking_failover(view: &View, key: &AlertKey) -> Option<Intent> {
+/// Names the overrides that keep the clients of an alert's service from a healthy endpoint.
+fn describe_overrides_causing_outage(view: &View, key: &AlertKey) -> Option<String> {
     let status = view.services.get(&key.service()?)?;
-    status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
-    strongest_pool_override(
-        view,
-        key,
-        IntentEffect::Pin,
-        status.selection.served.first()?.pool.as_str(),
-    )
+    let records = IntentReader::new(view).of(status);
+    let causes = overrides_causing_outage(status, &records);
+    let causes: Vec<String> = causes.iter().map(ToString::to_string).collect();
+    (!causes.is_empty()).then(|| causes.join(" and "))
 }
 
 /// Returns the next step for an alert. Commands start with `program`, such as `holdfast --in eu`.
@@ -528,6 +526,7 @@ pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
     let blocked = blocked.filter(|_| service.as_ref().and_then(|id| unfenced(view, id)).is_none());
     if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
+        && describe_overrides_causing_outage(view, key).is_none()
     {
         return view
             .command_to_unblock_failover(id, blocked.reason, program)

@@ -99,7 +99,7 @@ pub fn explain(view: &View, id: &ServiceId, now: Timestamp) -> Option<Reason> {
         .fact("name", if dns.is_nameless() { "" } else { dns.name.as_str() })
         .fact("ttl_ms", status.ttl.served.as_millis())
         .with(authorization::reason(view, status, now))
-        .with(addresses::families(status))
+        .with(addresses::families(status, &records))
         .with(addresses::hosts(view, status))
         .with(roles::primaries(status))
         .with(roles::readers(status))

@@ -19,6 +19,7 @@ use holdfast_types::spec::Prefix;
 use holdfast_types::{DnsName, ServiceId, Timestamp};
 
 use self::names::{Resolved, Via};
+pub(super) use self::present::step_to_unblock;
 use self::summary::Summary;
 use crate::client::Client;
 use crate::clock;

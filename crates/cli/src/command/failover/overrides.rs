@@ -175,7 +175,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     if args.dry_run {
         session.out.page(&preview::page(&changes))?;
         if let Some(drained) = args.order.drain.as_ref().filter(|_| changes.changes.is_empty()) {
-            resulting_status::foretell(&session.client()?, &args.service, drained).await;
+            resulting_status::preview_drain(&session.client()?, &args.service, drained).await;
         }
         return Ok(Exit::Success);
     }
@@ -210,7 +210,7 @@ async fn set(args: SetArgs, session: &Session) -> Outcome {
     );
     session.out.page(&Page::line(json::of(&answer), text))?;
     let drained = args.order.drain.as_ref();
-    resulting_status::tell(&client, &args.service, OverrideChange::Ordered(drained)).await;
+    resulting_status::report(&client, &args.service, OverrideChange::Set(drained)).await;
     Ok(Exit::Success)
 }
 
@@ -283,7 +283,7 @@ async fn clear(id: u64, reason: String, session: &Session) -> Outcome {
         format!("override {id} cleared (index {})", answer.index),
     ))?;
     if let Some(service) = service {
-        resulting_status::tell(&client, &service, OverrideChange::Ended).await;
+        resulting_status::report(&client, &service, OverrideChange::Ended).await;
     }
     Ok(Exit::Success)
 }

@@ -6,19 +6,18 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::Basis;
-use holdfast_failover::intent::IntentEffect;
-use holdfast_failover::pipeline::strongest_avoiding_intent;
+use holdfast_failover::intent::Intent;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
-use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::spec::AddressFamily;
 
 use super::{Reason, agent_name};
+use crate::analysis::eligibility::ServiceWithOverrides;
 use crate::view::View;
 
 /// Returns a node for each family, if the service has both or one fails.
-pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
+pub(super) fn families(status: &ServiceStatus, records: &[Intent]) -> Vec<Reason> {
     let (selection, hosts) = (&status.selection, &status.hosts);
     let is_declared =
         |family| status.spec.endpoints().any(|(_, one)| hosts.has(&one.address, family));
@@ -42,7 +41,7 @@ pub(super) fn families(status: &ServiceStatus) -> Vec<Reason> {
             _ if served.is_empty() && failing == Some(family) => {
                 ("down", "no address: no endpoint can serve them")
             }
-            _ if served.is_empty() && is_any_excluded(status, family) => {
+            _ if served.is_empty() && is_any_excluded(status, records, family) => {
                 ("excluded", "no address: overrides exclude their endpoints")
             }
             _ if served.is_empty() => ("none", "no address: no served endpoint has one"),
@@ -72,20 +71,15 @@ fn is_any_up(status: &ServiceStatus, family: AddressFamily) -> bool {
 }
 
 /// Returns `true` if an override drains or forces down an endpoint of this family in a pool that serves.
-fn is_any_excluded(status: &ServiceStatus, family: AddressFamily) -> bool {
-    let records = &status.guidance.intents;
-    let is_excluded = |pool: &PoolName, endpoint: &EndpointName| {
-        let mut covering = records.iter().filter(|it| it.selector.covers(pool, endpoint));
-        covering.any(|it| it.has_active_effect(IntentEffect::ForceDown))
-            || strongest_avoiding_intent(records, pool, endpoint).is_some()
-    };
+fn is_any_excluded(status: &ServiceStatus, records: &[Intent], family: AddressFamily) -> bool {
+    let service = ServiceWithOverrides { status, records };
     let active = status.selection.active.as_ref();
     status
         .spec
         .endpoints()
         .filter(|(pool, _)| active.is_none_or(|active| *active == pool.name))
         .filter(|(_, endpoint)| status.hosts.has(&endpoint.address, family))
-        .any(|(pool, endpoint)| is_excluded(&pool.name, &endpoint.name))
+        .any(|(pool, endpoint)| service.is_excluded(&pool.name, &endpoint.name))
 }
 
 /// Returns a clause about the blocked move that would give a family a working address.

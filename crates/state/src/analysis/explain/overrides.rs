@@ -6,7 +6,7 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::{Basis, Selection, Served};
-use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
+use holdfast_failover::intent::{Intent, IntentOwner};
 use holdfast_failover::overrides::{Order, Override};
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
@@ -15,10 +15,14 @@ use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::time::Timestamp;
 
 use super::Reason;
+use crate::analysis::eligibility::ServiceWithOverrides;
+use crate::analysis::remedies::overrides_causing_outage;
 use crate::analysis::summary::{OverrideState, OverrideSummary};
 use crate::view::View;
 
 /// Returns a node for each override.
+///
+/// Those that cause an outage have the fact `recovery_step`: the order in which to end them.
 pub(super) fn reasons(
     view: &View,
     status: &ServiceStatus,
@@ -26,7 +30,15 @@ pub(super) fn reasons(
     now: Timestamp,
 ) -> Vec<Reason> {
     let overrides = OverrideSummary::all(status, records);
-    overrides.iter().filter_map(|summary| reason(view, status, summary, now)).collect()
+    let causes = overrides_causing_outage(status, records);
+    let node = |summary: &OverrideSummary| {
+        let node = reason(view, status, summary, now)?;
+        Some(match causes.iter().position(|cause| **cause == summary.record) {
+            Some(position) => node.fact("recovery_step", position + 1),
+            None => node,
+        })
+    };
+    overrides.iter().filter_map(node).collect()
 }
 
 /// Released clients find these nodes by their rules, outcomes and facts.
@@ -126,10 +138,9 @@ pub(super) fn describe_excluding_override(
     };
     let alive: Vec<_> = pool.endpoints.iter().map(|it| &it.name).filter(is_alive).collect();
     let record = alive.iter().find_map(|endpoint| {
-        let mut forced =
-            records.iter().filter(|record| record.has_active_effect(IntentEffect::ForceDown));
-        strongest_avoiding_intent(records, name, endpoint)
-            .or_else(|| forced.find(|it| it.selector.covers(name, endpoint)))
+        strongest_avoiding_intent(records, name, endpoint).or_else(|| {
+            ServiceWithOverrides { status, records }.force_down_override(name, endpoint)
+        })
     })?;
     (alive.len() >= usize::from(pool.min_up))
         .then(|| format!("out of rotation by {}", record.owner))

@@ -12,7 +12,6 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::time::spelled;
 
-use super::overrides::endpoint_status;
 use crate::failover::outages::outage_from_failure_count;
 use crate::view::View;
 
@@ -33,7 +32,7 @@ impl<'a> DeliverySummary<'a> {
     /// Returns a summary for each provider of a service.
     pub fn all(view: &View, status: &'a ServiceStatus) -> Vec<Self> {
         let is_down = |served: &&Served| {
-            endpoint_status(status, &served.endpoint).is_some_and(|it| {
+            status.endpoint(&served.endpoint).is_some_and(|it| {
                 it.verdict == Verdict::Down || it.ejected || status.excludes_by_role(it)
             })
         };

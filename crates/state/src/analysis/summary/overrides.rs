@@ -16,7 +16,7 @@ use holdfast_failover::intent::{
 use holdfast_failover::overrides::{Order, Scope, is_failover_reason};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::Blocked;
-use holdfast_failover::status::{EndpointStatus, ServiceStatus};
+use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::writer::Writer;
 use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
@@ -99,7 +99,7 @@ impl UnmetReason {
     pub(crate) fn describe(&self, view: &View, spec: &Service) -> String {
         let is_declared = |id| spec.context.depends_on.iter().any(|it| &it.service == id);
         match self {
-            Self::AllDown => "no endpoint is up".into(),
+            Self::AllDown => "no healthy endpoint is in rotation".into(),
             Self::CoversAll => "the service has no other endpoint".into(),
             // The reader may not be allowed to know of that service.
             Self::Obstacle(IntentObstacle::Dependency(id)) if !is_declared(id) => {
@@ -205,8 +205,7 @@ impl OverrideSummary {
             blocked: status.blocked.as_deref(),
             writer: status.writer.as_deref(),
             is_up: &|name| {
-                endpoint_status(status, name)
-                    .is_some_and(|it| it.verdict == Verdict::Up && !it.ejected)
+                status.endpoint(name).is_some_and(|it| it.verdict == Verdict::Up && !it.ejected)
             },
         };
         facts.overrides(records)
@@ -255,14 +254,6 @@ impl OverrideSummary {
 fn has_drain(view: &View, service: &ServiceId) -> bool {
     let mut records = view.services.get(service).into_iter().flat_map(|it| &it.guidance.intents);
     records.any(|record| record.precedence() == Precedence::Drain)
-}
-
-pub(super) fn endpoint_status<'a>(
-    status: &'a ServiceStatus,
-    name: &EndpointName,
-) -> Option<&'a EndpointStatus> {
-    let position = status.endpoints.binary_search_by(|it| it.endpoint.cmp(name)).ok()?;
-    status.endpoints.get(position)
 }
 
 /// Returns the actor and reason of a record in parentheses, as far as they are known.

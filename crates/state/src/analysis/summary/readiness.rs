@@ -14,14 +14,13 @@ use holdfast_failover::decision::{BlockReason, Served};
 use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
-use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::resource::{Direction, RecoveryPlan, Trigger};
-use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
+use holdfast_types::id::{PoolName, ResourceName, ServiceId};
 use holdfast_types::spec::{AddressFamily, Endpoint, Mode, Pool};
 use holdfast_types::time::Timestamp;
 
-use super::overrides::endpoint_status;
+use crate::analysis::eligibility::ServiceWithOverrides;
 use crate::recovery::safety::RuleBook;
 use crate::view::View;
 
@@ -147,8 +146,7 @@ impl<'a> ClusterFacts<'a> {
             .iter()
             .filter_map(|it| service.forced_health_override(&it.pool, &it.endpoint))
             .find(|record| record.effect == IntentEffect::ForceUp);
-        let is_stale =
-            |it: &Served| endpoint_status(status, &it.endpoint).is_some_and(|it| it.stale);
+        let is_stale = |it: &Served| status.endpoint(&it.endpoint).is_some_and(|it| it.stale);
         let blocked = status.blocked.as_ref().map(|blocked| blocked.reason);
         let limit = blocked.filter(|reason| matches!(reason, GroupBudget | Panic | RemovalBudget));
         let release = self.view.ownership.release_of(&status.spec.dns.name);
@@ -198,33 +196,7 @@ impl<'a> ClusterFacts<'a> {
     }
 }
 
-/// A service with its override records.
-struct ServiceWithOverrides<'s, 'r> {
-    status: &'s ServiceStatus,
-    records: &'r [Intent],
-}
-
 impl<'s> ServiceWithOverrides<'s, '_> {
-    /// Returns the record that forces the health of an endpoint.
-    fn forced_health_override(&self, pool: &PoolName, endpoint: &EndpointName) -> Option<&Intent> {
-        self.records.iter().rfind(|record| {
-            matches!(record.effect, IntentEffect::ForceUp | IntentEffect::ForceDown)
-                && record.selector.covers(pool, endpoint)
-        })
-    }
-
-    fn can_take_over(&self, pool: &Pool, endpoint: &Endpoint) -> bool {
-        if self.status.writer.as_ref().is_some_and(|writer| writer.is_behind(&endpoint.name)) {
-            return false;
-        }
-        match self.forced_health_override(&pool.name, &endpoint.name) {
-            Some(record) => record.effect == IntentEffect::ForceUp,
-            None => endpoint_status(self.status, &endpoint.name).is_some_and(|health| {
-                health.verdict == Verdict::Up && health.role != Some(EndpointRole::Lagging)
-            }),
-        }
-    }
-
     fn missing_endpoint_obstacle(&self) -> Option<FailoverObstacle> {
         if self.status.endpoints.len() < 2 {
             return Some(FailoverObstacle::NoStandby);
@@ -241,7 +213,9 @@ impl<'s> ServiceWithOverrides<'s, '_> {
 
     fn is_fit_or_unchecked(&self, pool: &Pool, endpoint: &Endpoint) -> bool {
         let is_unchecked = self.forced_health_override(&pool.name, &endpoint.name).is_none()
-            && endpoint_status(self.status, &endpoint.name)
+            && self
+                .status
+                .endpoint(&endpoint.name)
                 .is_some_and(|health| health.verdict == Verdict::Unknown);
         is_unchecked || self.can_take_over(pool, endpoint)
     }

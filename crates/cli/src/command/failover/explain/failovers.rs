@@ -94,9 +94,11 @@ pub(super) fn describe(
     now: u64,
 ) -> Option<(MoveKind, String)> {
     let change = traffic_change(record)?;
-    let [from, to] = [&change.before, &change.after].map(|it| match all_down(it) {
-        Some(_) => "no healthy pool".to_owned(),
-        None => sentence::answer(it.as_ref()),
+    let ends = [change.before.as_ref(), change.after.as_ref()];
+    let is_within_outage = ends.into_iter().all(|it| it.is_some_and(is_all_down));
+    let [from, to] = ends.map(|it| match it.is_some_and(is_all_down) && !is_within_outage {
+        true => "no healthy pool".to_owned(),
+        false => sentence::answer(it),
     });
     // The all-down policy may keep the endpoints that failed in the answer.
     let kept = live_endpoints(change.after.as_ref());
@@ -104,7 +106,9 @@ pub(super) fn describe(
     left.retain(|name| !kept.contains(name));
     let why = match change.cause() {
         pb::Cause::Recovered => match difference(&change.after, &change.before)[..] {
-            [] if all_down(&change.before).is_some() => "an endpoint became healthy".to_owned(),
+            [] if change.before.as_ref().is_some_and(is_all_down) => {
+                "an endpoint became healthy".to_owned()
+            }
             [] => "failback after a recovery".to_owned(),
             ref back => format!("failback, because {} recovered", humanize::first(back, 3)),
         },
@@ -127,20 +131,22 @@ pub(super) fn describe(
         }
     };
     let (age, at) = (humanize::since(now, record.at_ms), humanize::moment(record.at_ms));
-    let answer = all_down(&change.after)
-        .map(|it| format!("; all endpoints were down, so DNS answered {}", addresses(it)));
+    // A pause or an override can keep healthy endpoints out, so not all need to be down.
+    let answer = change.after.as_ref().filter(|it| is_all_down(it)).map(|it| {
+        format!("; no healthy endpoint was in rotation, so DNS answered {}", addresses(it))
+    });
     let text = format!("{from} to {to} at {at} (age {age}): {why}{}", answer.unwrap_or_default());
     Some((MoveKind::from_event(change, known), text))
 }
 
-/// The selection, if the all-down policy made it.
-fn all_down(selection: &Option<pb::Selection>) -> Option<&pb::Selection> {
-    selection.as_ref().filter(|it| it.basis() == pb::Basis::AllDown)
+/// Returns `true` if the all-down policy made a selection.
+fn is_all_down(selection: &pb::Selection) -> bool {
+    selection.basis() == pb::Basis::AllDown
 }
 
 /// The endpoints of a selection, without those that the all-down policy chose for either family.
 fn live_endpoints(selection: Option<&pb::Selection>) -> Vec<&str> {
-    let Some(selection) = selection.filter(|it| it.basis() != pb::Basis::AllDown) else {
+    let Some(selection) = selection.filter(|it| !is_all_down(it)) else {
         return Vec::new();
     };
     let dead_family = selection.family.as_ref().filter(|it| it.basis() == pb::Basis::AllDown);

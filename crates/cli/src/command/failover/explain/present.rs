@@ -1,5 +1,7 @@
 //! Summarizes the present decision, from the service's status and the agent's reasoning.
 
+use std::collections::BTreeMap;
+
 use holdfast_failover::decision::BlockReason;
 use holdfast_present::events::sentence;
 use holdfast_present::moves::MoveKind;
@@ -159,6 +161,21 @@ fn fact<'a>(reason: &'a pb::Reason, name: &str) -> Option<&'a str> {
     reason.facts.iter().find(|fact| fact.name == name).map(|fact| fact.value.as_str())
 }
 
+fn blocks(reason: &pb::Reason) -> impl Iterator<Item = &pb::Reason> {
+    reason.children.iter().filter(|one| one.outcome == "blocked")
+}
+
+/// Asks the agent what an operator can do about a service's blocked change.
+pub(in crate::command::failover) async fn step_to_unblock(
+    client: &Client,
+    id: &ServiceId,
+) -> Option<String> {
+    client.begin_again();
+    let reason = explained(client, id, None, false).await.ok()?.reason?;
+    let step = blocks(&reason).find_map(|block| fact(block, "next_step"))?;
+    Some(step.replace("SERVICE", &id.to_string()))
+}
+
 /// The command that ends an override. An agent of an earlier release reports only its id.
 fn undo(reason: &pb::Reason) -> Option<String> {
     let id = fact(reason, "override")?;
@@ -285,11 +302,22 @@ impl Facts {
         notes
     }
 
+    /// The commands that end the overrides which the agent names as the cause of an outage.
+    fn steps_to_end_outage(&self) -> Option<String> {
+        let step = |reason: &pb::Reason| {
+            let position: usize = fact(reason, "recovery_step")?.parse().ok()?;
+            Some((position, undo(reason)?))
+        };
+        let steps: BTreeMap<usize, String> =
+            self.reasons(("override", "")).filter_map(step).collect();
+        (!steps.is_empty()).then(|| Vec::from_iter(steps.into_values()).join("; then "))
+    }
+
     fn next_step(&self, rows: &[Row]) -> String {
         let details = if self.is_wide { "see below" } else { "holdfast explain SERVICE -o wide" };
         let clear = self.reasons(("override", "")).find_map(undo);
-        let blocks = self.reason.children.iter().filter(|one| one.outcome == "blocked");
-        let advice = blocks.chain(self.noted()).find(|one| fact(one, "next_step").is_some());
+        let mut advice = blocks(&self.reason).chain(self.noted());
+        let advice = advice.find(|one| fact(one, "next_step").is_some());
         // The next step of a pending switchover is this very command.
         let advice = advice.filter(|one| one.rule != BlockReason::Switchover.label());
         let advice = advice.and_then(|one| fact(one, "next_step")).map(str::to_owned);
@@ -303,11 +331,6 @@ impl Facts {
                 _ => format!("holdfast check run SERVICE {check} {endpoint} --from {agent} --debug"),
             }
         });
-        let is_avoidable = rows.iter().any(|row| row.health == "up" && !row.in_dns);
-        let is_overridden_down = state(&self.line) == "down"
-            && is_avoidable
-            && pending_deliveries(&self.line).next().is_none();
-        let urgent = clear.clone().filter(|_| is_overridden_down);
         let degraded = self.reasons(("failing_check", "")).find_map(|one| fact(one, "next_step"));
         let probe = probe.or(degraded.map(str::to_owned));
         let readiness = self.line.summary.as_ref().and_then(|summary| summary.failover.as_ref());
@@ -316,7 +339,8 @@ impl Facts {
         if obstacles.any(|obstacle| obstacle == pb::FailoverObstacle::NoQuorum) {
             return "restore the quorum: holdfast doctor".to_owned();
         }
-        urgent.or(advice).or(probe).or(clear).unwrap_or_else(|| match state(&self.line) {
+        let step = self.steps_to_end_outage().or(advice).or(probe).or(clear);
+        step.unwrap_or_else(|| match state(&self.line) {
             "up" if is_ready => format!("nothing to do; for the full reasoning: {details}"),
             "up" => format!("to enable automatic failover, fix the cause shown by: {details}"),
             "unknown" => format!(

@@ -214,7 +214,39 @@ fn the_loss_of_the_last_pool_says_what_was_answered() {
     change.after.as_mut().expect("a selection").basis = pb::Basis::AllDown as i32;
     let text = replayed(events).summary(&shop(), None, Timestamp(3000)).last_failover;
     assert!(text.starts_with("pool eu (e1) to no healthy pool"), "{text}");
-    assert!(text.contains("all endpoints were down, so DNS answered 192.0.2.1"), "{text}");
+    assert!(text.contains("no healthy endpoint was in rotation, so DNS answered 192"), "{text}");
+}
+
+#[test]
+fn a_change_within_a_total_outage_names_both_answers() {
+    let mut events = failed_over(pb::Cause::Ordered);
+    let (_, Event::SelectionChanged(change)) = &mut events[1] else { panic!("another event") };
+    for answer in change.before.iter_mut().chain(&mut change.after) {
+        answer.set_basis(pb::Basis::AllDown);
+    }
+    let text = replayed(events).summary(&shop(), None, Timestamp(3000)).last_failover;
+    assert!(text.starts_with("pool eu (e1) to pool us (e2)"), "{text}");
+}
+
+#[test]
+fn only_overrides_that_cause_the_outage_come_before_other_advice() {
+    let with_fact = |mut reason: pb::Reason, name: &str, value: &str| {
+        reason.facts.push(pb::Fact { name: name.into(), value: value.into() });
+        reason
+    };
+    let overridden = |id| with_fact(reason("override", "pin", ""), "override", id);
+    let mut facts = facts();
+    let block = with_fact(reason("manual_mode", "blocked", ""), "next_step", "holdfast pin");
+    facts.reason.children = vec![overridden("7"), block];
+    assert_eq!(facts.summary(None).next_step, "holdfast pin");
+
+    facts.reason.children.push(with_fact(overridden("8"), "recovery_step", "2"));
+    facts.reason.children.push(with_fact(overridden("9"), "recovery_step", "1"));
+    assert_eq!(
+        facts.summary(None).next_step,
+        "to end override 9: holdfast override clear 9; then to end override 8: holdfast override \
+         clear 8"
+    );
 }
 
 #[test]

@@ -65,6 +65,6 @@ pub(super) async fn clear(id: &ServiceId, reason: &str, session: &Session) -> Ou
     let cleared: Vec<u64> = listed.overrides.iter().map(|one| one.id).collect();
     let data = json!({ "service": id.to_string(), "cleared": cleared });
     let exit = session.finish(&Page::line(data, text).warnings(offline))?;
-    resulting_status::tell(&client, id, OverrideChange::Ended).await;
+    resulting_status::report(&client, id, OverrideChange::Ended).await;
     Ok(exit)
 }

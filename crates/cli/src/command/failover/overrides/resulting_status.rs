@@ -7,25 +7,23 @@ use holdfast_wire::pb::v1 as pb;
 
 use super::Scope;
 use crate::client::{Client, rpc};
-use crate::command::failover::service;
+use crate::command::failover::{explain, service};
 use crate::output::note;
 use crate::{clock, humanize};
 
-const MINUTE_MS: u64 = 60_000;
-const HOUR_MS: u64 = 60 * MINUTE_MS;
 /// Endpoints that a line names.
 const MAX_NAMED: usize = 5;
 
-/// What people did.
+/// What the operator did.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum OverrideChange<'a> {
-    /// They gave an order, which may drain something.
-    Ordered(Option<&'a Scope>),
-    /// They ended one.
+    /// Set an override, which may drain something.
+    Set(Option<&'a Scope>),
+    /// Ended one.
     Ended,
 }
 
-/// The service that an order is about, as the member asked has it.
+/// The service of an override, according to the local state of the agent that is queried.
 pub(super) async fn service_of(client: &Client, id: u64) -> Option<ServiceId> {
     let consistency = i32::from(pb::Consistency::Stale);
     let message = pb::ListOverridesRequest { consistency, service: String::new() };
@@ -34,21 +32,25 @@ pub(super) async fn service_of(client: &Client, id: u64) -> Option<ServiceId> {
     listed.iter().find(|one| one.id == id)?.service.parse().ok()
 }
 
-/// Tells people what they may not expect of the service.
-pub(super) async fn tell(client: &Client, service: &ServiceId, deed: OverrideChange<'_>) {
+/// Prints what the operator may not expect of the service.
+pub(super) async fn report(client: &Client, service: &ServiceId, change: OverrideChange<'_>) {
     let stored = service::get(client, service, false).await.ok();
     let Some(status) = stored.and_then(|stored| stored.service?.status) else { return };
-    told(service, deed, &status, clock::now().0).iter().for_each(|text| note(text));
+    warnings(service, change, &status).iter().for_each(|text| note(text));
+    let Some(blocked) = describe_blocked_change(&status, clock::now().0) else { return };
+    match explain::step_to_unblock(client, service).await {
+        Some(step) => note(&format!("{blocked}: {step}")),
+        None => note(&blocked),
+    }
 }
 
-fn told(
+fn warnings(
     service: &ServiceId,
-    deed: OverrideChange<'_>,
+    change: OverrideChange<'_>,
     status: &pb::ServiceStatus,
-    now: u64,
 ) -> Vec<String> {
-    let (kept, missing) = match deed {
-        OverrideChange::Ordered(drained) => {
+    let (kept, missing) = match change {
+        OverrideChange::Set(drained) => {
             (drained.and_then(|scope| served_in(scope, status)), Vec::new())
         }
         OverrideChange::Ended => (None, down(status, false)),
@@ -64,11 +66,11 @@ fn told(
         let missing = humanize::first(&missing, MAX_NAMED);
         format!("{service} is served without {missing}, whose checks fail: {next}")
     });
-    [kept, dead, missing, held_back(service, status, now)].into_iter().flatten().collect()
+    [kept, dead, missing].into_iter().flatten().collect()
 }
 
-/// Tells people why a drain that would change no answer would leave its endpoint in them.
-pub(super) async fn foretell(client: &Client, service: &ServiceId, drained: &Scope) {
+/// Prints why a drain would leave its endpoint in the answer, if it would.
+pub(super) async fn preview_drain(client: &Client, service: &ServiceId, drained: &Scope) {
     let stored = service::get(client, service, false).await.ok();
     let Some(status) = stored.and_then(|stored| stored.service?.status) else { return };
     if let Some(kept) = served_in(drained, &status) {
@@ -110,8 +112,8 @@ fn down(status: &pb::ServiceStatus, answered: bool) -> Vec<&str> {
     names.filter(|name| served.contains(name) == answered).collect()
 }
 
-/// What waits to be answered again and for how long, with the order that does not wait.
-fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Option<String> {
+/// Says which pool or endpoint a guardrail keeps out of the answer, and for how long.
+fn describe_blocked_change(status: &pb::ServiceStatus, now: u64) -> Option<String> {
     use pb::BlockReason::{Cooldown, HoldDown, Maintenance, ManualFailback, ServiceBudget};
     let blocked = status.blocked.as_ref()?;
     // The choice of the all-down policy is down too, so it takes nothing over.
@@ -124,32 +126,17 @@ fn held_back(service: &ServiceId, status: &pb::ServiceStatus, now: u64) -> Optio
         None => &wanted.served.iter().find(is_new)?.endpoint,
     };
     if blocked.reason() == pb::BlockReason::Switchover {
-        return Some(format!("a switchover to {who} is requested: holdfast explain {service}"));
+        return Some(format!("a switchover to {who} is requested"));
     }
     let (does, would) = match blocked.reason() {
         Cooldown | HoldDown | Maintenance | ManualFailback | ServiceBudget => ("returns", "return"),
         _ => ("takes over", "take over"),
     };
-    let left = blocked.until_ms.map(|until| until.saturating_sub(now));
-    let when = match left {
-        Some(left) => format!("{who} {does} in {}", humanize::duration(left)),
+    let when = match blocked.until_ms {
+        Some(until) => format!("{who} {does} in {}", humanize::duration(until.saturating_sub(now))),
         None => format!("{who} does not {would} automatically"),
     };
-    let told = format!("{when}, because {}", sentence::brake(blocked.reason()));
-    let Some(pool) = pool else { return Some(told) };
-    if matches!(blocked.reason(), pb::BlockReason::Approval | pb::BlockReason::Capacity) {
-        return Some(format!("{told}: holdfast service approve {service} --to {pool} --reason …"));
-    }
-    // A pin holds both address families, so it would take IPv4 from the pool that answers it.
-    if wanted.family.as_ref().is_some_and(|it| it.family() == pb::AddressFamily::Ipv4) {
-        return Some(told);
-    }
-    // Once a shorter order has ended, the pool would have to wait again.
-    let minutes = left.unwrap_or(HOUR_MS).div_ceil(MINUTE_MS).max(1);
-    Some(format!(
-        "{told}; immediately: holdfast override set {service} --pin {pool} --for {minutes}m \
-         --reason \"{pool} is back\""
-    ))
+    Some(format!("{when}, because {}", sentence::brake(blocked.reason())))
 }
 
 #[cfg(test)]
@@ -177,41 +164,37 @@ mod tests {
         }
     }
 
-    fn lines(deed: OverrideChange<'_>, status: &pb::ServiceStatus) -> Vec<String> {
-        told(&"shop".parse().expect("a name"), deed, status, 1000)
+    fn lines(change: OverrideChange<'_>, status: &pb::ServiceStatus) -> Vec<String> {
+        warnings(&"shop".parse().expect("a name"), change, status)
+    }
+
+    fn blocked(
+        reason: pb::BlockReason,
+        until_ms: Option<u64>,
+        wanted: pb::Selection,
+    ) -> Option<String> {
+        let blocked = pb::Blocked { reason: reason.into(), until_ms, wanted: Some(wanted) };
+        describe_blocked_change(&status(pb::Verdict::Up, Some(blocked)), 1000)
     }
 
     #[test]
-    fn a_pool_that_waits_for_its_return_is_told_with_the_order_that_does_not() {
-        let blocked = |reason: pb::BlockReason, until_ms| {
-            let wanted = Some(selection("eu", "eu-1"));
-            status(pb::Verdict::Up, Some(pb::Blocked { reason: reason.into(), until_ms, wanted }))
-        };
-        let held = blocked(pb::BlockReason::HoldDown, Some(300_000));
-        let order = "holdfast override set shop --pin eu --for 5m --reason \"eu is back\"";
-        let expected = format!(
-            "eu returns in 4m59s, because the hold-down after recovery is still running; \
-             immediately: {order}"
-        );
-        assert_eq!(lines(OverrideChange::Ended, &held), [expected.as_str()]);
-        assert_eq!(lines(OverrideChange::Ordered(None), &held), [expected.as_str()]);
-        let told = lines(OverrideChange::Ended, &blocked(pb::BlockReason::ManualFailback, None));
-        assert!(
-            told[0].starts_with("eu does not return automatically, because failback is manual"),
-            "{told:?}"
-        );
-        assert_eq!(lines(OverrideChange::Ended, &status(pb::Verdict::Up, None)), [""; 0]);
-    }
-
-    #[test]
-    fn an_endpoint_that_waits_within_its_pool_is_named_without_a_pin() {
-        let wanted = Some(selection("us", "us-2"));
-        let reason = pb::BlockReason::HoldDown.into();
-        let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted };
-        let told = lines(OverrideChange::Ended, &status(pb::Verdict::Up, Some(blocked)));
+    fn a_pool_that_waits_for_its_return_is_named_with_the_guardrail() {
         assert_eq!(
-            told,
-            ["us-2 returns in 1m00s, because the hold-down after recovery is still running"]
+            blocked(pb::BlockReason::HoldDown, Some(300_000), selection("eu", "eu-1")).as_deref(),
+            Some("eu returns in 4m59s, because the hold-down after recovery is still running")
+        );
+        assert_eq!(
+            blocked(pb::BlockReason::ManualFailback, None, selection("eu", "eu-1")).as_deref(),
+            Some("eu does not return automatically, because failback is manual")
+        );
+        assert_eq!(describe_blocked_change(&status(pb::Verdict::Up, None), 1000), None);
+    }
+
+    #[test]
+    fn an_endpoint_that_waits_within_its_pool_is_named() {
+        assert_eq!(
+            blocked(pb::BlockReason::HoldDown, Some(61_000), selection("us", "us-2")).as_deref(),
+            Some("us-2 returns in 1m00s, because the hold-down after recovery is still running")
         );
     }
 
@@ -219,38 +202,22 @@ mod tests {
     fn a_blocked_change_to_dead_endpoints_is_not_announced() {
         let mut wanted = selection("us", "us-2");
         wanted.set_basis(pb::Basis::AllDown);
-        let reason = pb::BlockReason::Paused.into();
-        let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted: Some(wanted) };
-        let status = status(pb::Verdict::Down, Some(blocked));
-        assert_eq!(lines(OverrideChange::Ordered(None), &status), [""; 0]);
+        assert_eq!(blocked(pb::BlockReason::Paused, Some(61_000), wanted), None);
     }
 
     #[test]
-    fn no_pin_is_suggested_for_a_pool_that_cannot_serve_ipv4() {
-        let family = pb::AddressFamily::Ipv4.into();
-        let family = Some(pb::FamilyAnswer { family, ..Default::default() });
-        let wanted = Some(pb::Selection { family, ..selection("eu", "eu-1") });
-        let reason = pb::BlockReason::HoldDown.into();
-        let blocked = pb::Blocked { reason, until_ms: Some(61_000), wanted };
-        assert_eq!(
-            lines(OverrideChange::Ended, &status(pb::Verdict::Up, Some(blocked))),
-            ["eu returns in 1m00s, because the hold-down after recovery is still running"]
-        );
-    }
-
-    #[test]
-    fn what_is_down_is_named_when_an_order_ends_and_what_is_kept_when_one_begins() {
+    fn what_is_down_is_named_when_an_override_ends_and_what_is_kept_when_one_begins() {
         let down = status(pb::Verdict::Down, None);
-        let told = lines(OverrideChange::Ended, &down);
-        assert!(told.len() == 1 && told[0].contains("without eu-1, whose"), "{told:?}");
-        assert_eq!(lines(OverrideChange::Ordered(None), &down), [""; 0]);
+        let notes = lines(OverrideChange::Ended, &down);
+        assert!(notes.len() == 1 && notes[0].contains("without eu-1, whose"), "{notes:?}");
+        assert_eq!(lines(OverrideChange::Set(None), &down), [""; 0]);
         let scope = Scope::Pool("us".parse().expect("a name"));
-        let told = lines(OverrideChange::Ordered(Some(&scope)), &down);
-        assert!(told.len() == 1 && told[0].starts_with("us-1 is still served"), "{told:?}");
+        let notes = lines(OverrideChange::Set(Some(&scope)), &down);
+        assert!(notes.len() == 1 && notes[0].starts_with("us-1 is still served"), "{notes:?}");
     }
 
     #[test]
-    fn a_drained_endpoint_that_stays_is_told_with_the_true_reason() {
+    fn a_drained_endpoint_that_stays_is_reported_with_the_true_reason() {
         assert_eq!(why_kept(&status(pb::Verdict::Down, None)), "nothing else is up");
         let mut pinned = status(pb::Verdict::Up, None);
         assert_eq!(why_kept(&pinned), "no other endpoint is eligible");

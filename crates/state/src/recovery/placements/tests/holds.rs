@@ -3,6 +3,7 @@
 use holdfast_ops::alert::AlertKey;
 
 use super::*;
+use crate::analysis::explain::Reason;
 
 #[test]
 fn an_approval_lets_one_move_happen() {
@@ -86,26 +87,25 @@ fn an_outage_is_no_way_around_a_manual_mode() {
 }
 
 #[test]
-fn a_pin_is_not_suggested_where_it_would_cut_off_ipv4() {
-    let mut shop = Shop::new(|service| {
-        service.failover.mode = Mode::Manual;
-        // Pool eu has both families, and pool us only IPv6.
-        let mut ipv6 = service.pools.pop().expect("pool ap").endpoints[0].clone();
-        ipv6.address = Address::Ip("fd00::1".parse().expect("an address"));
-        service.pools[0].endpoints.push(ipv6);
-        service.pools[1].endpoints[0].address = Address::Ip("fd00::2".parse().expect("an address"));
-    });
-    let advice = |shop: &mut Shop| {
-        assert_eq!(shop.brake(), Some(BlockReason::ManualMode));
-        shop.state.view().lifts(&shop.service().spec.id, BlockReason::ManualMode)
+fn explain_numbers_the_overrides_that_cause_an_outage() {
+    let mut shop = Shop::new(|_| {});
+    let steps = |shop: &mut Shop| {
+        let reason = explain(&shop.state.view(), &named("shop"), shop.now).expect("a service");
+        let step = |node: &Reason| {
+            let (_, position) = node.facts.iter().find(|(name, _)| name == "recovery_step")?;
+            Some(format!("{} {position}", node.outcome))
+        };
+        reason.children.iter().filter_map(step).collect::<Vec<_>>()
     };
-    shop.down("ap");
-    assert_eq!(
-        advice(&mut shop),
-        "repair the endpoints that are down; do not pin pool us, which has no healthy IPv4 endpoint"
-    );
+    shop.order(Order::ForceUp(Scope::Pool(named("eu")))).expect("possible");
+    shop.order(Order::ForceDown(Scope::Pool(named("us")))).expect("possible");
+    assert_eq!(steps(&mut shop), [""; 0], "clients are served");
     shop.down("eu");
-    assert_eq!(advice(&mut shop), "holdfast override set SERVICE --pin us --for 5m --reason …");
+    assert_eq!(steps(&mut shop), ["force_up 1"], "pool ap needs nothing else");
+    shop.down("ap");
+    assert_eq!(steps(&mut shop), ["force_up 2", "force_down 1"]);
+    shop.down("us");
+    assert_eq!(steps(&mut shop), [""; 0], "nothing is up");
 }
 
 #[test]
