@@ -8,10 +8,10 @@ use alloc::vec::Vec;
 
 use holdfast_failover::decision::{BlockReason, Served};
 use holdfast_failover::intent::{Intent, IntentEffect};
-use holdfast_failover::pipeline::pin_in_force;
+use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
-use holdfast_types::id::PoolName;
+use holdfast_types::id::{EndpointName, PoolName};
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
 
@@ -21,7 +21,7 @@ use super::eligibility::ServiceWithOverrides;
 /// Returns the overrides that have to end before clients get a working endpoint again.
 ///
 /// There are none if clients have one, if nothing is up, or if a guardrail is all that holds a
-/// healthy endpoint back. Drains are never among them, because a drained endpoint is a last resort.
+/// healthy endpoint back.
 pub(super) fn overrides_causing_outage<'r>(
     status: &ServiceStatus,
     records: &'r [Intent],
@@ -29,7 +29,10 @@ pub(super) fn overrides_causing_outage<'r>(
     let service = ServiceWithOverrides { status, records };
     let is_total = !status.selection.served.iter().any(|served| service.is_working(served));
     if !is_total && service.has_working_answer(Ipv4) {
-        return Vec::new();
+        // Ending a pin or a force-down for the sake of IPv6 could cut off IPv4.
+        let is_avoidable =
+            !service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).is_empty();
+        return if is_avoidable { service.force_ups_of_failed_endpoints() } else { Vec::new() };
     }
     let has_ipv4 = |endpoint: &Endpoint| status.hosts.has(&endpoint.address, Ipv4);
     status
@@ -67,8 +70,8 @@ pub(crate) fn step_in_manual_mode(
     let command = template.replace("POOL", pool.as_str());
     if service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).contains(&pool) {
         return Some(format!(
-            "pool {pool} has no healthy IPv6 endpoint in rotation, so this also removes the AAAA \
-             records: {command}"
+            "pool {pool} has no healthy IPv6 endpoint in rotation, so this cuts off IPv6 \
+             clients: {command}"
         ));
     }
     Some(command)
@@ -83,12 +86,17 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         })
     }
 
+    /// Returns `true` if the checks say that an endpoint is down, even if it is forced up.
+    fn has_failed(&self, endpoint: &EndpointName) -> bool {
+        self.status.endpoint(endpoint).is_some_and(|health| {
+            health.verdict == Verdict::Down || self.status.excludes_by_role(health)
+        })
+    }
+
     /// Returns `true` unless the checks or an operator say that a served endpoint is down.
     fn is_working(&self, served: &Served) -> bool {
-        let has_failed = self.status.endpoint(&served.endpoint).is_some_and(|health| {
-            health.verdict == Verdict::Down || self.status.excludes_by_role(health)
-        });
-        !has_failed && self.force_down_override(&served.pool, &served.endpoint).is_none()
+        !self.has_failed(&served.endpoint)
+            && self.force_down_override(&served.pool, &served.endpoint).is_none()
     }
 
     fn has_working_answer(&self, family: AddressFamily) -> bool {
@@ -101,6 +109,7 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         let can_serve = |pool: &Pool, endpoint: &Endpoint| {
             self.status.hosts.has(&endpoint.address, family)
                 && self.can_take_over(pool, endpoint)
+                && !self.has_failed(&endpoint.name)
                 && !self.is_excluded(&pool.name, &endpoint.name)
         };
         let mut pools: Vec<&Pool> = self.status.spec.pools.iter().collect();
@@ -109,21 +118,33 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         pools.into_iter().map(|pool| &pool.name).collect()
     }
 
+    /// Returns the overrides that keep endpoints in DNS although their checks fail.
+    fn force_ups_of_failed_endpoints(&self) -> Vec<&'r Intent> {
+        let dead = self.status.selection.served.iter().filter(|served| !self.is_working(served));
+        let mut force_ups: Vec<&Intent> = dead
+            .filter_map(|served| self.forced_health_override(&served.pool, &served.endpoint))
+            .filter(|record| record.effect == IntentEffect::ForceUp)
+            .collect();
+        force_ups.dedup();
+        force_ups
+    }
+
     /// Returns the overrides that keep a healthy endpoint from replacing the dead ones in DNS.
     ///
     /// The pin comes last, because ending it first could move clients to another dead endpoint.
     fn overrides_against(&self, pool: &Pool, endpoint: &Endpoint) -> Vec<&'r Intent> {
-        let dead = self.status.selection.served.iter().filter(|served| !self.is_working(served));
-        let forced_up = dead
-            .filter_map(|served| self.forced_health_override(&served.pool, &served.endpoint))
-            .filter(|record| record.effect == IntentEffect::ForceUp);
+        let forced_down = self.force_down_override(&pool.name, &endpoint.name);
         let pin = pin_in_force(&self.status.spec, self.records)
             .filter(|(_, pinned)| pinned.name != pool.name)
             .map(|(pin, _)| pin);
-        let forced_down = self.force_down_override(&pool.name, &endpoint.name);
-        let mut overrides: Vec<&Intent> =
-            forced_down.into_iter().chain(forced_up).chain(pin).collect();
-        overrides.dedup();
+        let mut overrides = Vec::from_iter(forced_down);
+        overrides.extend(self.force_ups_of_failed_endpoints());
+        overrides.extend(pin);
+        // A drained endpoint is a last resort, so its drain matters only if nothing else is in the way.
+        if overrides.is_empty() && self.status.blocked.is_none() && !self.status.spec.is_exclusive()
+        {
+            overrides.extend(strongest_avoiding_intent(self.records, &pool.name, &endpoint.name));
+        }
         overrides
     }
 }

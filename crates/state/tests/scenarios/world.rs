@@ -291,7 +291,7 @@ impl World {
                 left_out: words.plain.iter().skip(2).map(|id| AgentId(parse::parse(id))).collect(),
                 reason: "the others burnt down".into(),
             },
-            "tick" => Command::AdvanceTime,
+            "tick" if words.plain.is_empty() => Command::AdvanceTime,
             other => panic!("there is no command {other:?}"),
         };
         self.apply(Actor::system(), command);

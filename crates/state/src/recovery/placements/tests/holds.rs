@@ -86,17 +86,36 @@ fn an_outage_is_no_way_around_a_manual_mode() {
     assert_eq!(shop.serves(), "us", "the end of the pin leads to no dead pool");
 }
 
+/// The overrides that `explain` says to end, each with its position.
+fn steps(shop: &mut Shop) -> Vec<String> {
+    let reason = explain(&shop.state.view(), &named("shop"), shop.now).expect("a service");
+    let step = |node: &Reason| {
+        let (_, position) = node.facts.iter().find(|(name, _)| name == "recovery_step")?;
+        Some(format!("{} {position}", node.outcome))
+    };
+    reason.children.iter().filter_map(step).collect()
+}
+
+#[test]
+fn explain_names_a_force_up_that_cuts_off_only_ipv6() {
+    let mut shop = Shop::new(|service| {
+        // Pool eu has both families, and pool us only IPv6.
+        let mut ipv6 = service.pools.pop().expect("pool ap").endpoints[0].clone();
+        ipv6.address = Address::Ip("fd00::1".parse().expect("an address"));
+        service.pools[0].endpoints.push(ipv6);
+        service.pools[1].endpoints[0].address = Address::Ip("fd00::2".parse().expect("an address"));
+    });
+    shop.order(Order::ForceUp(Scope::Pool(named("eu")))).expect("possible");
+    assert_eq!(steps(&mut shop), [""; 0], "clients are served");
+    shop.down("ap");
+    assert_eq!(steps(&mut shop), ["force_up 1"]);
+    shop.down("us");
+    assert_eq!(steps(&mut shop), [""; 0], "no other endpoint has IPv6");
+}
+
 #[test]
 fn explain_numbers_the_overrides_that_cause_an_outage() {
     let mut shop = Shop::new(|_| {});
-    let steps = |shop: &mut Shop| {
-        let reason = explain(&shop.state.view(), &named("shop"), shop.now).expect("a service");
-        let step = |node: &Reason| {
-            let (_, position) = node.facts.iter().find(|(name, _)| name == "recovery_step")?;
-            Some(format!("{} {position}", node.outcome))
-        };
-        reason.children.iter().filter_map(step).collect::<Vec<_>>()
-    };
     shop.order(Order::ForceUp(Scope::Pool(named("eu")))).expect("possible");
     shop.order(Order::ForceDown(Scope::Pool(named("us")))).expect("possible");
     assert_eq!(steps(&mut shop), [""; 0], "clients are served");
