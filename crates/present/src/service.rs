@@ -37,6 +37,8 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         pb::Basis::AllDown if counted.up == 0 => "down",
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
         _ if line.several_primaries || !strain(line).is_empty() => "degraded",
+        // A force-up hides a failure from the counts, but clients may still meet it.
+        _ if line.served_down > 0 => "degraded",
         _ if counted.down > 0 || line.stale || line.partial => "degraded",
         _ if summary::pending_deliveries(line).any(|it| it.behind) => "degraded",
         _ if !line.unresolved.is_empty() => "degraded",
