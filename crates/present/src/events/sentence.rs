@@ -254,9 +254,11 @@ fn describe_blocked_change(wanted: Option<&pb::Selection>, reason: pb::BlockReas
     use pb::BlockReason::{HoldDown, Maintenance, ManualFailback};
     let is_failback = matches!(reason, HoldDown | Maintenance | ManualFailback);
     let change = if is_failback { "failback" } else { "failover" };
-    if let Some(pb::Selection { active: Some(active), family: Some(separate), .. }) = wanted
-        && let Some(pool) = &separate.pool
+    if let Some(pb::Selection { active: Some(active), family: Some(separate), served, .. }) = wanted
+        && let Some(first) = served.iter().find(|it| separate.endpoints.contains(&it.endpoint))
+        && first.pool != *active
     {
+        let pool = &first.pool;
         let moved = humanize::family(separate.family);
         let other = if separate.family() == pb::AddressFamily::Ipv6 { "IPv4" } else { "IPv6" };
         return format!("{change} to pool {pool} for {moved} (with {other} on pool {active})");
@@ -282,7 +284,8 @@ mod tests {
     use super::*;
 
     fn selection(pool: &str, endpoint: &str) -> Option<pb::Selection> {
-        let served = vec![pb::Served { endpoint: endpoint.into(), ..Default::default() }];
+        let endpoint = endpoint.into();
+        let served = vec![pb::Served { pool: pool.into(), endpoint, ..Default::default() }];
         Some(pb::Selection { active: Some(pool.into()), served, ..Default::default() })
     }
 
@@ -315,11 +318,13 @@ mod tests {
     #[test]
     fn a_blocked_change_names_the_pool_of_each_address_family() {
         let family = pb::AddressFamily::Ipv6.into();
-        let family =
-            Some(pb::FamilyAnswer { family, pool: Some("us".into()), ..Default::default() });
-        let wanted = selection("eu", "e4").map(|main| pb::Selection { family, ..main });
+        let separate =
+            pb::FamilyAnswer { family, endpoints: vec!["u6".into()], ..Default::default() };
+        let mut wanted = selection("eu", "e4").expect("a selection");
+        wanted.served.extend(selection("us", "u6").expect("a selection").served);
+        wanted.family = Some(separate);
         assert_eq!(
-            describe_blocked_change(wanted.as_ref(), pb::BlockReason::ManualMode),
+            describe_blocked_change(Some(&wanted), pb::BlockReason::ManualMode),
             "failover to pool us for IPv6 (with IPv4 on pool eu)"
         );
     }

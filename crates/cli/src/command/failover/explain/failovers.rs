@@ -202,7 +202,12 @@ fn intervention(event: &Event) -> Option<String> {
         Event::OverrideSet(one) => Some(overridden(one)),
         Event::OverrideEnded(end) => {
             let what = humanize::order(end.r#override.as_ref()?.order.as_ref());
-            Some(format!("{} removed the override {what} ({})", end.by, end.reason))
+            let removal = format!("{} removed the override {what}", end.by);
+            Some(if end.reason.is_empty() {
+                removal
+            } else {
+                format!("{removal} ({})", end.reason)
+            })
         }
         Event::Guided(change) => {
             GuidanceChange::from_proto(change.clone()).ok().map(|change| change.to_string())
