@@ -54,11 +54,14 @@ pub(crate) fn step_in_manual_mode(
     program: &str,
 ) -> Option<String> {
     let service = ServiceWithOverrides { status, records };
-    let destination = status.selection.destination(&status.blocked.as_ref()?.wanted)?;
+    let wanted = &status.blocked.as_ref()?.wanted;
+    let destination = status.selection.destination(wanted)?;
+    let has_live_endpoint =
+        wanted.served.iter().any(|it| it.pool == *destination && service.is_working(it));
     let ipv4_pools = service.pools_in_rotation(Ipv4);
     let pool = if ipv4_pools.contains(&destination) {
         destination
-    } else if service.has_working_answer(Ipv4) {
+    } else if service.has_working_answer(Ipv4) || ipv4_pools.is_empty() && !has_live_endpoint {
         return Some(format!(
             "repair the endpoints that are down; do not pin pool {destination}, which has no \
              healthy IPv4 endpoint in rotation"
