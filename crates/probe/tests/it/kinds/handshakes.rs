@@ -4,7 +4,8 @@ use super::*;
 
 #[tokio::test]
 async fn certificates() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let theirs = Authority::new();
     let ok = |_| text(200, "ok");
     let good =
         servers::https(ours.server("shop.test", (2027, 6, 1), &["h2", "http/1.1"]), ok).await;

@@ -32,7 +32,8 @@ async fn upgrade(stream: TcpStream, reply: &str, tls: TlsAcceptor) -> std::io::R
 
 #[tokio::test]
 async fn tls_starts_where_the_check_says() {
-    let (ours, theirs) = (Authority::new(), Authority::new());
+    let ours = Authority::new();
+    let theirs = Authority::new();
     let server = |ca: &Authority, reply: &'static str| {
         let tls = TlsAcceptor::from(Arc::new(ca.server("shop.test", (2027, 6, 1), &[])));
         servers::raw(move |stream| {
