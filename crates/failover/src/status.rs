@@ -165,12 +165,15 @@ impl ServiceStatus {
             || self.writer.as_ref().is_some_and(|writer| !writer.published)
     }
 
+    /// Returns `true` if the checks say that an endpoint cannot serve, even if it is forced up.
+    pub fn has_failed(&self, name: &EndpointName) -> bool {
+        self.endpoint(name)
+            .is_some_and(|one| one.verdict == Verdict::Down || self.excludes_by_role(one))
+    }
+
     /// Returns the address family whose clients get no working address, unless all is down.
     pub fn failing_family(&self) -> Option<AddressFamily> {
-        self.selection.failing_family(&self.spec, &self.hosts, |name| {
-            self.endpoint(name)
-                .is_some_and(|one| one.verdict == Verdict::Down || self.excludes_by_role(one))
-        })
+        self.selection.failing_family(&self.spec, &self.hosts, |name| self.has_failed(name))
     }
 
     /// Returns how each region sees an endpoint; nothing if it has only heartbeats.

@@ -19,7 +19,7 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
-use super::remedies::overrides_causing_outage;
+use super::remedies::{overrides_causing_outage, overrides_to_end};
 use super::summary::{DeliverySummary, IntentReader, OverrideState, OverrideSummary, why_blocked};
 use crate::access::expiry;
 use crate::view::View;
@@ -423,7 +423,10 @@ fn what_is_degraded(view: &View, key: &AlertKey, service: &str, part: &str) -> S
             )
         }
         "primaries" => format!("{service} has several primaries, whose data may diverge"),
-        "ipv6" => format!("{service} is down for IPv6 clients"),
+        "ipv6" => match describe_overrides_causing_outage(view, key) {
+            Some(why) => format!("{service} is down for IPv6 clients, because {why}"),
+            None => format!("{service} is down for IPv6 clients"),
+        },
         _ => format!("{service} is available, but most of its endpoints are down"),
     }
 }
@@ -525,8 +528,9 @@ pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
     let blocked = status.and_then(|status| status.blocked.as_ref());
     let blocked = blocked.filter(|_| service.as_ref().and_then(|id| unfenced(view, id)).is_none());
     if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
+        && let Some(status) = status
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
-        && describe_overrides_causing_outage(view, key).is_none()
+        && overrides_to_end(status, &IntentReader::new(view).of(status)).is_empty()
     {
         return view
             .command_to_unblock_failover(id, blocked.reason, program)

@@ -11,14 +11,14 @@ use holdfast_failover::intent::{Intent, IntentEffect};
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
-use holdfast_types::id::{EndpointName, PoolName};
+use holdfast_types::id::PoolName;
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
-use holdfast_types::spec::{AddressFamily, Endpoint, Pool};
+use holdfast_types::spec::{Address, AddressFamily, Endpoint, Pool};
 
 use super::advice::PROGRAM;
 use super::eligibility::ServiceWithOverrides;
 
-/// Returns the overrides that have to end before clients get a working endpoint again.
+/// Returns the overrides that keep clients from a working endpoint, in the order to end them.
 ///
 /// There are none if clients have one, if nothing is up, or if a guardrail is all that holds a
 /// healthy endpoint back.
@@ -27,22 +27,69 @@ pub(super) fn overrides_causing_outage<'r>(
     records: &'r [Intent],
 ) -> Vec<&'r Intent> {
     let service = ServiceWithOverrides { status, records };
-    let is_total = !status.selection.served.iter().any(|served| service.is_working(served));
-    if !is_total && service.has_working_answer(Ipv4) {
-        // Ending a pin or a force-down for the sake of IPv6 could cut off IPv4.
-        let is_avoidable =
-            !service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).is_empty();
-        return if is_avoidable { service.force_ups_of_failed_endpoints() } else { Vec::new() };
-    }
-    let has_ipv4 = |endpoint: &Endpoint| status.hosts.has(&endpoint.address, Ipv4);
-    status
+    let family = if !status.selection.served.iter().any(|served| service.is_working(served)) {
+        None
+    } else if !service.has_working_answer(Ipv4) {
+        Some(Ipv4)
+    } else if status.failing_family() == Some(Ipv6) {
+        Some(Ipv6)
+    } else {
+        return Vec::new();
+    };
+    let is_affected = |address: &Address| family.is_none_or(|it| status.hosts.has(address, it));
+    let force_ups = service.force_ups_of_failed_endpoints(is_affected);
+    let pin = pin_in_force(&status.spec, records);
+    let obstacles = |(pool, endpoint): (&Pool, &Endpoint)| {
+        let forced_down = service.force_down_override(&pool.name, &endpoint.name);
+        let pin = pin.filter(|(_, pinned)| pinned.name != pool.name).map(|(pin, _)| pin);
+        // A drained endpoint is a last resort, except for IPv6.
+        let is_only_obstacle = forced_down.is_none() && force_ups.is_empty() && pin.is_none();
+        let does_drain_matter = family == Some(Ipv6)
+            || is_only_obstacle && status.blocked.is_none() && !status.spec.is_exclusive();
+        let drain = strongest_avoiding_intent(records, &pool.name, &endpoint.name);
+        Obstacles {
+            lacks_ipv4: !status.hosts.has(&endpoint.address, Ipv4),
+            forced_down,
+            drain: drain.filter(|_| does_drain_matter),
+            pin,
+        }
+    };
+    let easiest = status
         .spec
         .endpoints()
-        .filter(|(_, endpoint)| service.passes_checks(endpoint) && (is_total || has_ipv4(endpoint)))
-        .map(|(pool, endpoint)| (has_ipv4(endpoint), service.overrides_against(pool, endpoint)))
-        .min_by_key(|(has_ipv4, overrides)| (!has_ipv4, overrides.len()))
-        .map(|(_, overrides)| overrides)
-        .unwrap_or_default()
+        .filter(|(_, endpoint)| service.passes_checks(endpoint) && is_affected(&endpoint.address))
+        .map(obstacles)
+        .min_by_key(Obstacles::difficulty);
+    let Some(Obstacles { forced_down, drain, pin, .. }) = easiest else { return Vec::new() };
+    // The pin comes last, because ending it first could move clients to another dead endpoint.
+    forced_down.into_iter().chain(drain).chain(force_ups).chain(pin).collect()
+}
+
+/// Returns the overrides that cause an outage, unless ending them for IPv6 could disturb IPv4.
+pub(super) fn overrides_to_end<'r>(
+    status: &ServiceStatus,
+    records: &'r [Intent],
+) -> Vec<&'r Intent> {
+    let service = ServiceWithOverrides { status, records };
+    let causes = overrides_causing_outage(status, records);
+    let is_risky =
+        service.has_working_answer(Ipv4) && causes.iter().any(|it| service.steers_ipv4(it));
+    if is_risky { Vec::new() } else { causes }
+}
+
+/// The overrides that keep one healthy endpoint out of DNS.
+struct Obstacles<'r> {
+    lacks_ipv4: bool,
+    forced_down: Option<&'r Intent>,
+    drain: Option<&'r Intent>,
+    pin: Option<&'r Intent>,
+}
+
+impl Obstacles<'_> {
+    /// Ranks endpoints with IPv4 first, and then those with the fewest overrides.
+    fn difficulty(&self) -> (bool, usize) {
+        (self.lacks_ipv4, [self.forced_down, self.drain, self.pin].iter().flatten().count())
+    }
 }
 
 /// Returns the next step for a move that manual mode blocks, with the word `SERVICE` for the id.
@@ -72,6 +119,15 @@ pub(crate) fn step_in_manual_mode(
     let template = BlockReason::ManualMode.next_step().replace(PROGRAM, program);
     let command = template.replace("POOL", pool.as_str());
     if service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).contains(&pool) {
+        // An override on the failed IPv4 answer releases the failover of that family alone.
+        if !service.has_working_answer(Ipv4)
+            && let Some(failed) = status.selection.served_to(Ipv4, &status.hosts).next()
+        {
+            return Some(format!(
+                "{program} override set SERVICE --force-down endpoint/{} --for 5m --reason …",
+                failed.endpoint
+            ));
+        }
         return Some(format!(
             "pool {pool} has no healthy IPv6 endpoint in rotation, so this cuts off IPv6 \
              clients: {command}"
@@ -89,16 +145,9 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         })
     }
 
-    /// Returns `true` if the checks say that an endpoint is down, even if it is forced up.
-    fn has_failed(&self, endpoint: &EndpointName) -> bool {
-        self.status.endpoint(endpoint).is_some_and(|health| {
-            health.verdict == Verdict::Down || self.status.excludes_by_role(health)
-        })
-    }
-
     /// Returns `true` unless the checks or an operator say that a served endpoint is down.
     fn is_working(&self, served: &Served) -> bool {
-        !self.has_failed(&served.endpoint)
+        !self.status.has_failed(&served.endpoint)
             && self.force_down_override(&served.pool, &served.endpoint).is_none()
     }
 
@@ -112,7 +161,7 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         let can_serve = |pool: &Pool, endpoint: &Endpoint| {
             self.status.hosts.has(&endpoint.address, family)
                 && self.can_take_over(pool, endpoint)
-                && !self.has_failed(&endpoint.name)
+                && !self.status.has_failed(&endpoint.name)
                 && !self.is_excluded(&pool.name, &endpoint.name)
         };
         let mut pools: Vec<&Pool> = self.status.spec.pools.iter().collect();
@@ -122,9 +171,13 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
     }
 
     /// Returns the overrides that keep endpoints in DNS although their checks fail.
-    fn force_ups_of_failed_endpoints(&self) -> Vec<&'r Intent> {
-        let dead = self.status.selection.served.iter().filter(|served| !self.is_working(served));
-        let mut force_ups: Vec<&Intent> = dead
+    fn force_ups_of_failed_endpoints(
+        &self,
+        is_affected: impl Fn(&Address) -> bool,
+    ) -> Vec<&'r Intent> {
+        let served = self.status.selection.served.iter();
+        let mut force_ups: Vec<&Intent> = served
+            .filter(|served| is_affected(&served.address) && !self.is_working(served))
             .filter_map(|served| self.forced_health_override(&served.pool, &served.endpoint))
             .filter(|record| record.effect == IntentEffect::ForceUp)
             .collect();
@@ -132,22 +185,12 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
         force_ups
     }
 
-    /// Returns the overrides that keep a healthy endpoint from replacing the dead ones in DNS.
-    ///
-    /// The pin comes last, because ending it first could move clients to another dead endpoint.
-    fn overrides_against(&self, pool: &Pool, endpoint: &Endpoint) -> Vec<&'r Intent> {
-        let forced_down = self.force_down_override(&pool.name, &endpoint.name);
-        let pin = pin_in_force(&self.status.spec, self.records)
-            .filter(|(_, pinned)| pinned.name != pool.name)
-            .map(|(pin, _)| pin);
-        let mut overrides = Vec::from_iter(forced_down);
-        overrides.extend(self.force_ups_of_failed_endpoints());
-        overrides.extend(pin);
-        // A drained endpoint is a last resort, so its drain matters only if nothing else is in the way.
-        if overrides.is_empty() && self.status.blocked.is_none() && !self.status.spec.is_exclusive()
-        {
-            overrides.extend(strongest_avoiding_intent(self.records, &pool.name, &endpoint.name));
-        }
-        overrides
+    /// Returns `true` if an override decides whether a healthy IPv4 endpoint gets clients.
+    fn steers_ipv4(&self, record: &Intent) -> bool {
+        let covers_ipv4 = |(pool, endpoint): (&Pool, &Endpoint)| {
+            self.status.hosts.has(&endpoint.address, Ipv4)
+                && record.selector.covers(&pool.name, &endpoint.name)
+        };
+        record.effect != IntentEffect::ForceUp && self.status.spec.endpoints().any(covers_ipv4)
     }
 }

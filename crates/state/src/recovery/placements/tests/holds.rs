@@ -96,15 +96,29 @@ fn steps(shop: &mut Shop) -> Vec<String> {
     reason.children.iter().filter_map(step).collect()
 }
 
-#[test]
-fn explain_names_a_force_up_that_cuts_off_only_ipv6() {
-    let mut shop = Shop::new(|service| {
-        // Pool eu has both families, and pool us only IPv6.
+/// Pool eu has both families, with IPv6 at endpoint `ap`, and pool us has only IPv6.
+fn dual_stack_shop() -> Shop {
+    Shop::new(|service| {
         let mut ipv6 = service.pools.pop().expect("pool ap").endpoints[0].clone();
         ipv6.address = Address::Ip("fd00::1".parse().expect("an address"));
         service.pools[0].endpoints.push(ipv6);
         service.pools[1].endpoints[0].address = Address::Ip("fd00::2".parse().expect("an address"));
-    });
+    })
+}
+
+#[test]
+fn explain_advises_ending_an_override_for_ipv6_only_if_it_leaves_ipv4_alone() {
+    let mut shop = dual_stack_shop();
+    shop.order(Order::Drain(Scope::Pool(named("us")))).expect("possible");
+    shop.down("ap");
+    assert_eq!(steps(&mut shop), ["drain 1"]);
+    shop.order(Order::Pin(named("eu"))).expect("possible");
+    assert_eq!(steps(&mut shop), [""; 0], "the pin holds IPv4 too");
+}
+
+#[test]
+fn explain_names_a_force_up_that_cuts_off_only_ipv6() {
+    let mut shop = dual_stack_shop();
     shop.order(Order::ForceUp(Scope::Pool(named("eu")))).expect("possible");
     assert_eq!(steps(&mut shop), [""; 0], "clients are served");
     shop.down("ap");
