@@ -21,11 +21,13 @@ pub fn counted(line: &pb::ServiceLine) -> pb::EndpointCounts {
 /// The state of a service: `up`, `degraded`, `down`, `refused` or `unknown`.
 pub fn state(line: &pb::ServiceLine) -> &'static str {
     let counted = counted(line);
+    // A force-up hides a failure from the counts, but clients may still meet it.
+    let served_down = counted.served_down.max(line.served_down);
     match line.basis() {
         _ if line.refused => "refused",
         _ if line.writer.as_ref().is_some_and(|writer| !writer.outage.is_empty()) => "down",
         // Whatever else is up: clients are sent to nothing that lives, as an override may want it.
-        _ if line.served > 0 && counted.served_down + line.served_standbys >= line.served => "down",
+        _ if line.served > 0 && served_down + line.served_standbys >= line.served => "down",
         _ if line.failing_family() == pb::AddressFamily::Ipv4 => "down",
         _ if summary::pending_deliveries(line).any(|it| it.empty) => "down",
         _ if summary::pending_deliveries(line)
@@ -37,9 +39,7 @@ pub fn state(line: &pb::ServiceLine) -> &'static str {
         pb::Basis::AllDown if counted.up == 0 => "down",
         pb::Basis::Unjudged | pb::Basis::Unspecified => "unknown",
         _ if line.several_primaries || !strain(line).is_empty() => "degraded",
-        // A force-up hides a failure from the counts, but clients may still meet it.
-        _ if line.served_down > 0 => "degraded",
-        _ if counted.down > 0 || line.stale || line.partial => "degraded",
+        _ if served_down > 0 || counted.down > 0 || line.stale || line.partial => "degraded",
         _ if summary::pending_deliveries(line).any(|it| it.behind) => "degraded",
         _ if !line.unresolved.is_empty() => "degraded",
         _ if line.writer.as_ref().is_some_and(|writer| !writer.behind.is_empty()) => "degraded",
@@ -264,6 +264,15 @@ mod tests {
             assert_eq!(state(&line), expected);
             assert_eq!(notes(&line, 0), "provider corp still answers eu (rejected)");
         }
+    }
+
+    #[test]
+    fn a_forced_up_endpoint_that_fails_its_checks_counts_against_the_state() {
+        let counted = Some(pb::EndpointCounts { up: 2, forced: 1, ..Default::default() });
+        let basis = pb::Basis::Ordered.into();
+        let line = pb::ServiceLine { basis, counted, served_down: 1, ..Default::default() };
+        assert_eq!(state(&pb::ServiceLine { served: 2, ..line.clone() }), "degraded");
+        assert_eq!(state(&pb::ServiceLine { served: 1, ..line }), "down");
     }
 
     #[test]

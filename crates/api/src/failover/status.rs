@@ -179,9 +179,7 @@ fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::Servic
     let forced = forced_by(orders.iter().copied(), status);
     let standbys = || status.endpoints.iter().filter(|one| status.excludes_by_role(one));
     let failing = status.selection.failing_family(spec, &status.hosts, |name| {
-        let judged = || status.endpoint(name).map(|one| one.verdict);
-        forced.get(name).copied().or_else(judged) == Some(Verdict::Down)
-            || status.endpoint(name).is_some_and(|one| status.excludes_by_role(one))
+        status.has_failed(name) || forced.get(name) == Some(&Verdict::Down)
     });
     let primaries = status.endpoints.iter().filter(|one| one.role == Some(EndpointRole::Primary));
     let lagging = standbys().filter(|one| one.role == Some(EndpointRole::Lagging));

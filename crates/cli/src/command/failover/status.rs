@@ -553,7 +553,7 @@ mod tests {
         let answer = pb::GetStatusResponse { services: vec![forced_up, forced_down], ..answer() };
         let text = page(&answer, None, SEEN).render(Format::Table, false).expect("printable");
         let rows: Vec<String> = text.lines().skip(2).map(in_words).collect();
-        let up = "shop DEGRADED eu 2/2 1 8m12s 1 endpoint forced, all endpoints in DNS are failing their checks";
+        let up = "shop DOWN eu 2/2 1 8m12s 1 endpoint forced, all endpoints in DNS are failing their checks";
         assert_eq!(rows, [up, "search DEGRADED eu 1/2 1 8m12s 1 endpoint forced"]);
     }
 
