@@ -124,6 +124,7 @@ async fn plan(
     let change = TrafficChangeDescription::of(&id, &dry_run)?;
     let writer = change.writer_pool_to_await(&data.now);
     let must_write = change.must_send_request(&data.now, lasting);
+    let preview = preview(&change, &data.now);
     let api = data.api;
     let send = async move {
         if must_write {
@@ -134,7 +135,7 @@ async fn plan(
         }
         Ok(None)
     };
-    Ok(Plan { preview: preview(&change), basis: basis(&change, &dry_run), send: send.boxed() })
+    Ok(Plan { preview, basis: basis(&change, &dry_run), send: send.boxed() })
 }
 
 /// Returns what the preview promises, without the duration that the user enters below it.
@@ -144,7 +145,7 @@ fn basis(change: &TrafficChangeDescription, dry_run: &pb::MoveTrafficResponse) -
     format!("{action}: {} {ended:?} {plan:?} {switchover:?}", dry_run.changed)
 }
 
-fn preview(change: &TrafficChangeDescription) -> Vec<Part> {
+fn preview(change: &TrafficChangeDescription, now: &Situation) -> Vec<Part> {
     if change.steps.is_empty() {
         return vec![Part::text(NO_CHANGE_MESSAGE)];
     }
@@ -158,7 +159,10 @@ fn preview(change: &TrafficChangeDescription) -> Vec<Part> {
     } else {
         Part::Table(grid)
     };
-    vec![numbered(&change.steps), answers]
+    let warning = change.failing_endpoints_warning(&now.status).map(|text| capital(&text) + ".");
+    let mut parts = vec![numbered(&change.steps), answers];
+    parts.extend(warning.map(Part::warning));
+    parts
 }
 
 fn numbered(steps: &[impl ToString]) -> Part {

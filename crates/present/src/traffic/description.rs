@@ -13,6 +13,9 @@ use crate::humanize;
 /// The reason with which an agent refuses `MoveTraffic` below cluster version 19.
 pub const NEEDS_UPGRADE: &str = "NEEDS_UPGRADE";
 
+/// Most endpoints that a warning names.
+const MAX_NAMED: usize = 5;
+
 /// What a failover, failback, drain or undrain does.
 #[derive(Debug)]
 pub struct TrafficChangeDescription {
@@ -27,6 +30,8 @@ pub struct TrafficChangeDescription {
     pub switchover: Option<PoolName>,
     /// The names whose records change.
     pub dns: Vec<DnsChange>,
+    /// The endpoints in DNS after the change, if the agent reported them.
+    pub served: Vec<String>,
 }
 
 impl TrafficChangeDescription {
@@ -50,6 +55,7 @@ impl TrafficChangeDescription {
         let first = first.chain(switchover.clone().map(Step::Switchover));
         let last = describe_last_step(&goal, response.created.as_ref(), effects.skips_delays);
         let dns = effects.answers.iter().cloned().map(DnsChange::from);
+        let served = response.selection.iter().flat_map(|selection| &selection.served);
         Ok(Self {
             goal,
             action,
@@ -57,6 +63,7 @@ impl TrafficChangeDescription {
             ended: effects.ended.iter().map(|ended| ended.id).collect(),
             switchover,
             dns: dns.filter(|name| name.before != name.after).collect(),
+            served: served.map(|served| served.endpoint.clone()).collect(),
         })
     }
 
@@ -73,7 +80,20 @@ impl TrafficChangeDescription {
             ended: change.cleared(),
             switchover,
             dns,
+            served: Vec::new(),
         }
+    }
+
+    /// Warns if the change sends clients to endpoints that fail their checks, such as a standby
+    /// that is forced up.
+    pub fn failing_endpoints_warning(&self, now: &pb::ServiceStatus) -> Option<String> {
+        let failing = now.endpoints.iter().filter(|it| it.verdict() == pb::Verdict::Down);
+        let names = failing.map(|it| &it.endpoint).filter(|name| self.served.contains(name));
+        let names: Vec<&str> = names.map(String::as_str).collect();
+        (!names.is_empty()).then(|| {
+            let names = humanize::first(&names, MAX_NAMED);
+            format!("after this change, DNS answers include {names}, whose checks fail")
+        })
     }
 
     /// Returns `false` if the request need not be sent, which spares it an approval.
@@ -138,5 +158,38 @@ fn describe_last_step(
             Some(Step::Return(pool.clone()).to_string())
         }
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn drain_that_leaves(endpoint: &str) -> TrafficChangeDescription {
+        let scope = Scope::Pool("eu".parse().expect("a name"));
+        let served = vec![pb::Served { endpoint: endpoint.into(), ..Default::default() }];
+        let response = pb::MoveTrafficResponse {
+            goal: Some(pb::TrafficGoal { goal: Some(Requested::Drain(scope.to_proto())) }),
+            effects: Some(pb::TrafficEffects::default()),
+            selection: Some(pb::Selection { served, ..Default::default() }),
+            ..Default::default()
+        };
+        TrafficChangeDescription::of(&"shop".parse().expect("a name"), &response).expect("a drain")
+    }
+
+    #[test]
+    fn a_change_warns_only_of_failing_endpoints_that_it_leaves_in_dns() {
+        let verdicts = [("us-1", pb::Verdict::Down), ("us-2", pb::Verdict::Up)];
+        let endpoints = verdicts.map(|(name, verdict)| pb::EndpointStatus {
+            endpoint: name.into(),
+            verdict: verdict.into(),
+            ..Default::default()
+        });
+        let now = pb::ServiceStatus { endpoints: endpoints.into(), ..Default::default() };
+        assert_eq!(
+            drain_that_leaves("us-1").failing_endpoints_warning(&now).as_deref(),
+            Some("after this change, DNS answers include us-1, whose checks fail")
+        );
+        assert_eq!(drain_that_leaves("us-2").failing_endpoints_warning(&now), None);
     }
 }

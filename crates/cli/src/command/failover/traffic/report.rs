@@ -34,7 +34,9 @@ pub(super) fn preview(
     let wait =
         if lowers_ttl { "\n  - lower the TTL, and wait until the old one has expired" } else { "" };
     let page = Page::line(data(now, change, true), format!("To {}:{wait}{steps}", change.action));
-    if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) }
+    let page =
+        if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) };
+    page.warnings(change.failing_endpoints_warning(&now.status))
 }
 
 /// The state after a change, which may have needed no steps.
