@@ -33,7 +33,7 @@ use holdfast_types::zone::copied::Copied;
 
 use crate::access::rbac::Rights;
 use crate::analysis::advice::PROGRAM;
-use crate::analysis::remedies::step_in_manual_mode;
+use crate::analysis::remedies::{step_in_manual_mode, step_towards_standby};
 use crate::analysis::summary::IntentReader;
 use crate::audit::chain::Head;
 use crate::recovery::drill::Drills;
@@ -246,11 +246,16 @@ impl View {
         {
             return alloc::format!("{program} maintenance end {window}");
         }
-        if brake == BlockReason::ManualMode
-            && let Some(status) = self.services.get(id)
-            && let Some(step) =
+        let step = self.services.get(id).and_then(|status| match brake {
+            BlockReason::ManualMode => {
                 step_in_manual_mode(status, &IntentReader::new(self).of(status), program)
-        {
+            }
+            BlockReason::Cooldown | BlockReason::HoldDown | BlockReason::ManualFailback => {
+                step_towards_standby(status, brake, program)
+            }
+            _ => None,
+        });
+        if let Some(step) = step {
             return step;
         }
         // The program is filled in before any name, because a name may contain it.

@@ -19,7 +19,7 @@ use holdfast_types::spec::AddressFamily;
 
 use super::explain::{FailingCheck, failing_checks};
 use super::failed_endpoints::failed_endpoints;
-use super::remedies::{overrides_causing_outage, overrides_to_end};
+use super::remedies::{overrides_causing_ipv6_outage, overrides_causing_outage};
 use super::summary::{DeliverySummary, IntentReader, OverrideState, OverrideSummary, why_blocked};
 use crate::access::expiry;
 use crate::view::View;
@@ -370,7 +370,8 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
         return format!("{service} is not accepting writes, because {}{diagnosis}", outage.cause);
     }
     let held = key.service().filter(|id| is_held(view, id));
-    let why = describe_overrides_causing_outage(view, key).or_else(|| why_blocked(view, &held?));
+    let why = describe_causes(view, key, overrides_causing_outage);
+    let why = why.or_else(|| why_blocked(view, &held?));
     let why = delivery_causing_outage(view, key).map(|it| it.describe(view)).or(why);
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
     if view.alerts.get(key).is_some_and(|alert| alert.labels.get("cause") == "no_primary") {
@@ -423,7 +424,7 @@ fn what_is_degraded(view: &View, key: &AlertKey, service: &str, part: &str) -> S
             )
         }
         "primaries" => format!("{service} has several primaries, whose data may diverge"),
-        "ipv6" => match describe_overrides_causing_outage(view, key) {
+        "ipv6" => match describe_causes(view, key, overrides_causing_ipv6_outage) {
             Some(why) => format!("{service} is down for IPv6 clients, because {why}"),
             None => format!("{service} is down for IPv6 clients"),
         },
@@ -502,10 +503,14 @@ fn strongest_pool_override(
 }
 
 /// Names the overrides that keep the clients of an alert's service from a healthy endpoint.
-fn describe_overrides_causing_outage(view: &View, key: &AlertKey) -> Option<String> {
+fn describe_causes(
+    view: &View,
+    key: &AlertKey,
+    find: for<'r> fn(&ServiceStatus, &'r [Intent]) -> Vec<&'r Intent>,
+) -> Option<String> {
     let status = view.services.get(&key.service()?)?;
     let records = IntentReader::new(view).of(status);
-    let causes = overrides_causing_outage(status, &records);
+    let causes = find(status, &records);
     let causes: Vec<String> = causes.iter().map(ToString::to_string).collect();
     (!causes.is_empty()).then(|| causes.join(" and "))
 }
@@ -530,7 +535,7 @@ pub fn next_step(view: &View, key: &AlertKey, program: &str) -> String {
     if let (Some(family), Some(id), Some(blocked)) = (key.family(), &service, blocked)
         && let Some(status) = status
         && (family == F::FailoverBlocked || family == F::ServiceDown && is_held(view, id))
-        && overrides_to_end(status, &IntentReader::new(view).of(status)).is_empty()
+        && overrides_causing_outage(status, &IntentReader::new(view).of(status)).is_empty()
     {
         return view
             .command_to_unblock_failover(id, blocked.reason, program)

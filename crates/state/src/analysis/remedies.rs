@@ -2,40 +2,59 @@
 //!
 //! Alerts, `explain` and the notes of the override commands all take their advice from here.
 
+use alloc::collections::BTreeSet;
 use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use holdfast_failover::decision::{BlockReason, Served};
-use holdfast_failover::intent::{Intent, IntentEffect};
+use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner};
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
-use holdfast_types::id::PoolName;
+use holdfast_types::id::{OverrideId, PoolName};
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::{Address, AddressFamily, Endpoint, Pool};
 
 use super::advice::PROGRAM;
 use super::eligibility::ServiceWithOverrides;
 
-/// Returns the overrides that keep clients from a working endpoint, in the order to end them.
+/// Returns the overrides that have to end before clients get a working endpoint again, in order.
 ///
-/// There are none if clients have one, if nothing is up, or if a guardrail is all that holds a
-/// healthy endpoint back.
+/// There are none if clients have one, if nothing is up, if a guardrail is all that holds a healthy
+/// endpoint back, or if ending them for the sake of IPv6 could disturb IPv4.
 pub(super) fn overrides_causing_outage<'r>(
     status: &ServiceStatus,
     records: &'r [Intent],
 ) -> Vec<&'r Intent> {
     let service = ServiceWithOverrides { status, records };
-    let family = if !status.selection.served.iter().any(|served| service.is_working(served)) {
-        None
-    } else if !service.has_working_answer(Ipv4) {
-        Some(Ipv4)
-    } else if status.failing_family() == Some(Ipv6) {
-        Some(Ipv6)
-    } else {
+    if !status.selection.served.iter().any(|served| service.is_working(served)) {
+        return overrides_cutting_off(&service, None);
+    }
+    if !service.has_working_answer(Ipv4) {
+        return overrides_cutting_off(&service, Some(Ipv4));
+    }
+    let causes = overrides_causing_ipv6_outage(status, records);
+    if causes.iter().any(|it| service.steers_ipv4(it)) { Vec::new() } else { causes }
+}
+
+/// Returns the overrides that keep IPv6 clients from a healthy endpoint while another has failed.
+pub(super) fn overrides_causing_ipv6_outage<'r>(
+    status: &ServiceStatus,
+    records: &'r [Intent],
+) -> Vec<&'r Intent> {
+    if status.failing_family() != Some(Ipv6) {
         return Vec::new();
-    };
+    }
+    overrides_cutting_off(&ServiceWithOverrides { status, records }, Some(Ipv6))
+}
+
+/// Returns the fewest overrides between the clients of a family, or all, and a healthy endpoint.
+fn overrides_cutting_off<'r>(
+    service: &ServiceWithOverrides<'_, 'r>,
+    family: Option<AddressFamily>,
+) -> Vec<&'r Intent> {
+    let ServiceWithOverrides { status, records } = *service;
     let is_affected = |address: &Address| family.is_none_or(|it| status.hosts.has(address, it));
     let force_ups = service.force_ups_of_failed_endpoints(is_affected);
     let pin = pin_in_force(&status.spec, records);
@@ -63,18 +82,6 @@ pub(super) fn overrides_causing_outage<'r>(
     let Some(Obstacles { forced_down, drain, pin, .. }) = easiest else { return Vec::new() };
     // The pin comes last, because ending it first could move clients to another dead endpoint.
     forced_down.into_iter().chain(drain).chain(force_ups).chain(pin).collect()
-}
-
-/// Returns the overrides that cause an outage, unless ending them for IPv6 could disturb IPv4.
-pub(super) fn overrides_to_end<'r>(
-    status: &ServiceStatus,
-    records: &'r [Intent],
-) -> Vec<&'r Intent> {
-    let service = ServiceWithOverrides { status, records };
-    let causes = overrides_causing_outage(status, records);
-    let is_risky =
-        service.has_working_answer(Ipv4) && causes.iter().any(|it| service.steers_ipv4(it));
-    if is_risky { Vec::new() } else { causes }
 }
 
 /// The overrides that keep one healthy endpoint out of DNS.
@@ -105,35 +112,68 @@ pub(crate) fn step_in_manual_mode(
     let destination = status.selection.destination(wanted)?;
     let has_live_endpoint =
         wanted.served.iter().any(|it| it.pool == *destination && service.is_working(it));
+    let has_ipv4 = service.has_working_answer(Ipv4);
     let ipv4_pools = service.pools_in_rotation(Ipv4);
     let pool = if ipv4_pools.contains(&destination) {
         destination
-    } else if service.has_working_answer(Ipv4) || ipv4_pools.is_empty() && !has_live_endpoint {
-        return Some(format!(
-            "repair the endpoints that are down; do not pin pool {destination}, which has no \
-             healthy IPv4 endpoint in rotation"
-        ));
+    } else if has_ipv4 || ipv4_pools.is_empty() && !has_live_endpoint {
+        return Some(advise_against_pin(destination, Ipv4));
     } else {
         ipv4_pools.first().copied().unwrap_or(destination)
     };
     let template = BlockReason::ManualMode.next_step().replace(PROGRAM, program);
-    let command = template.replace("POOL", pool.as_str());
-    if service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).contains(&pool) {
+    let pin = template.replace("POOL", pool.as_str());
+    let cuts_off_ipv6 =
+        service.has_working_answer(Ipv6) && !service.pools_in_rotation(Ipv6).contains(&pool);
+    let command = match status.selection.served_to(Ipv4, &status.hosts).next() {
+        _ if !cuts_off_ipv6 => pin,
+        _ if has_ipv4 => return Some(advise_against_pin(pool, Ipv6)),
         // An override on the failed IPv4 answer releases the failover of that family alone.
-        if !service.has_working_answer(Ipv4)
-            && let Some(failed) = status.selection.served_to(Ipv4, &status.hosts).next()
-        {
-            return Some(format!(
-                "{program} override set SERVICE --force-down endpoint/{} --for 5m --reason …",
-                failed.endpoint
-            ));
-        }
-        return Some(format!(
+        Some(Served { endpoint, .. }) => format!(
+            "{program} override set SERVICE --force-down endpoint/{endpoint} --for 5m --reason …"
+        ),
+        None => format!(
             "pool {pool} has no healthy IPv6 endpoint in rotation, so this cuts off IPv6 \
-             clients: {command}"
-        ));
-    }
-    Some(command)
+             clients: {pin}"
+        ),
+    };
+    let force_ups = service.force_ups_of_failed_standbys().into_iter();
+    let mut steps: Vec<String> =
+        force_ups.map(|id| format!("{program} override clear {id}")).collect();
+    steps.push(command);
+    Some(steps.join("; then "))
+}
+
+fn advise_against_pin(pool: &PoolName, family: AddressFamily) -> String {
+    format!(
+        "repair the endpoints that are down; do not pin pool {pool}, which has no healthy \
+         {family} endpoint in rotation"
+    )
+}
+
+/// Returns the next step for a held return to a better standby, which `failback` does not make.
+pub(crate) fn step_towards_standby(
+    status: &ServiceStatus,
+    brake: BlockReason,
+    program: &str,
+) -> Option<String> {
+    // The pool that a plan chose takes the place of the preferred one.
+    let blocked = status.blocked.as_ref().filter(|_| status.guidance.placement.is_none())?;
+    let [_, destination] = status.selection.pool_move(&blocked.wanted)?;
+    let pools = || status.spec.pools.iter().filter(|pool| !pool.endpoints.is_empty());
+    let preferred = pools().min_by_key(|pool| pool.priority)?;
+    let standby =
+        pools().find(|it| Some(&it.name) == destination && it.priority > preferred.priority)?;
+    let moves_one_family = status.selection.active == blocked.wanted.active;
+    let failover = format!("{program} failover SERVICE --to {}", standby.name);
+    Some(match (brake, moves_one_family) {
+        (BlockReason::ManualFailback, false) => failover,
+        (BlockReason::ManualFailback, true) => {
+            format!("repair pool {}, then {program} failback SERVICE", preferred.name)
+        }
+        (_, false) => format!("wait, or {failover}"),
+        (_, true) => "wait".into(),
+    })
 }
 
 impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
@@ -183,6 +223,21 @@ impl<'s, 'r> ServiceWithOverrides<'s, 'r> {
             .collect();
         force_ups.dedup();
         force_ups
+    }
+
+    /// Returns the overrides that would put failed endpoints into DNS once clients move.
+    fn force_ups_of_failed_standbys(&self) -> BTreeSet<OverrideId> {
+        let served = self.status.selection.served_endpoint_names();
+        self.status
+            .spec
+            .endpoints()
+            .filter(|(_, it)| self.status.has_failed(&it.name) && !served.contains(&it.name))
+            .filter_map(|(pool, endpoint)| self.forced_health_override(&pool.name, &endpoint.name))
+            .filter_map(|record| match (&record.owner, &record.effect) {
+                (IntentOwner::Override(id), IntentEffect::ForceUp) => Some(*id),
+                _ => None,
+            })
+            .collect()
     }
 
     /// Returns `true` if an override decides whether a healthy IPv4 endpoint gets clients.

@@ -16,7 +16,7 @@ use holdfast_types::time::Timestamp;
 
 use super::Reason;
 use crate::analysis::eligibility::ServiceWithOverrides;
-use crate::analysis::remedies::overrides_to_end;
+use crate::analysis::remedies::overrides_causing_outage;
 use crate::analysis::summary::{OverrideState, OverrideSummary};
 use crate::view::View;
 
@@ -30,7 +30,7 @@ pub(super) fn reasons(
     now: Timestamp,
 ) -> Vec<Reason> {
     let overrides = OverrideSummary::all(status, records);
-    let causes = overrides_to_end(status, records);
+    let causes = overrides_causing_outage(status, records);
     let node = |summary: &OverrideSummary| {
         let node = reason(view, status, summary, now)?;
         Some(match causes.iter().position(|cause| **cause == summary.record) {

@@ -128,6 +128,8 @@ fn describe_blocked_change(status: &pb::ServiceStatus, now: u64) -> Option<Strin
     if blocked.reason() == pb::BlockReason::Switchover {
         return Some(format!("a switchover to {who} is requested"));
     }
+    // One address family may have moved there already.
+    wanted.served.iter().find(is_new)?;
     let (does, would) = match blocked.reason() {
         Cooldown | HoldDown | Maintenance | ManualFailback | ServiceBudget => ("returns", "return"),
         _ => ("takes over", "take over"),
@@ -196,6 +198,12 @@ mod tests {
             blocked(pb::BlockReason::HoldDown, Some(61_000), selection("us", "us-2")).as_deref(),
             Some("us-2 returns in 1m00s, because the hold-down after recovery is still running")
         );
+    }
+
+    #[test]
+    fn a_blocked_change_that_adds_no_endpoint_is_not_announced() {
+        let wanted = pb::Selection { active: Some("eu".into()), ..selection("us", "us-1") };
+        assert_eq!(blocked(pb::BlockReason::ManualMode, None, wanted), None);
     }
 
     #[test]
