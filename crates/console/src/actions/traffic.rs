@@ -159,9 +159,9 @@ fn preview(change: &TrafficChangeDescription, now: &Situation) -> Vec<Part> {
     } else {
         Part::Table(grid)
     };
-    let warning = change.failing_endpoints_warning(&now.status).map(|text| capital(&text) + ".");
+    let warnings = change.warnings(&now.status).into_iter();
     let mut parts = vec![numbered(&change.steps), answers];
-    parts.extend(warning.map(Part::warning));
+    parts.extend(warnings.map(|text| Part::warning(capital(&text) + ".")));
     parts
 }
 

@@ -84,16 +84,22 @@ impl TrafficChangeDescription {
         }
     }
 
-    /// Warns if the change sends clients to endpoints that fail their checks, such as a standby
-    /// that is forced up.
-    pub fn failing_endpoints_warning(&self, now: &pb::ServiceStatus) -> Option<String> {
+    /// Warns if the change takes the last address from IPv6 clients, or sends clients to endpoints
+    /// that fail their checks, such as a standby that is forced up.
+    pub fn warnings(&self, now: &pb::ServiceStatus) -> Vec<String> {
+        let cut_off = self.dns.iter().filter(|it| it.removes_ipv6());
+        let mut warnings: Vec<String> = cut_off
+            .map(|it| format!("after this change, {} has no address for IPv6 clients", it.name))
+            .collect();
         let failing = now.endpoints.iter().filter(|it| it.verdict() == pb::Verdict::Down);
         let names = failing.map(|it| &it.endpoint).filter(|name| self.served.contains(name));
         let names: Vec<&str> = names.map(String::as_str).collect();
-        (!names.is_empty()).then(|| {
+        if !names.is_empty() {
             let names = humanize::first(&names, MAX_NAMED);
-            format!("after this change, DNS answers include {names}, whose checks fail")
-        })
+            warnings
+                .push(format!("after this change, DNS answers include {names}, whose checks fail"));
+        }
+        warnings
     }
 
     /// Returns `false` if the request need not be sent, which spares it an approval.
@@ -187,9 +193,26 @@ mod tests {
         });
         let now = pb::ServiceStatus { endpoints: endpoints.into(), ..Default::default() };
         assert_eq!(
-            drain_that_leaves("us-1").failing_endpoints_warning(&now).as_deref(),
-            Some("after this change, DNS answers include us-1, whose checks fail")
+            drain_that_leaves("us-1").warnings(&now),
+            ["after this change, DNS answers include us-1, whose checks fail"]
         );
-        assert_eq!(drain_that_leaves("us-2").failing_endpoints_warning(&now), None);
+        assert_eq!(drain_that_leaves("us-2").warnings(&now), [""; 0]);
+    }
+
+    #[test]
+    fn a_change_warns_if_it_removes_the_last_aaaa_record() {
+        let warnings = |after: &str| {
+            let name = "shop.example.test".into();
+            let before = vec!["A 192.0.2.1".into(), "AAAA 2001:db8::1".into()];
+            let dns = vec![DnsChange { name, before, after: vec![after.into()] }];
+            let change = TrafficChangeDescription { dns, ..drain_that_leaves("us-1") };
+            change.warnings(&pb::ServiceStatus::default())
+        };
+        assert_eq!(
+            warnings("A 192.0.2.1"),
+            ["after this change, shop.example.test has no address for IPv6 clients"]
+        );
+        assert_eq!(warnings("AAAA 2001:db8::2"), [""; 0]);
+        assert_eq!(warnings("CNAME lb.example.test"), [""; 0]);
     }
 }

@@ -13,6 +13,15 @@ pub struct DnsChange {
     pub after: Vec<String>,
 }
 
+impl DnsChange {
+    /// Returns `true` if the name had AAAA records, and has only A records afterwards.
+    pub(super) fn removes_ipv6(&self) -> bool {
+        self.before.iter().any(|record| record.starts_with("AAAA "))
+            && !self.after.is_empty()
+            && self.after.iter().all(|record| record.starts_with("A "))
+    }
+}
+
 impl From<pb::AnswerChange> for DnsChange {
     fn from(change: pb::AnswerChange) -> Self {
         Self {

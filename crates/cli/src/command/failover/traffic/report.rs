@@ -36,7 +36,7 @@ pub(super) fn preview(
     let page = Page::line(data(now, change, true), format!("To {}:{wait}{steps}", change.action));
     let page =
         if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) };
-    page.warnings(change.failing_endpoints_warning(&now.status))
+    page.warnings(change.warnings(&now.status))
 }
 
 /// The state after a change, which may have needed no steps.
