@@ -153,6 +153,11 @@ impl Writer {
 
     /// Carries out a group of work with one sync.
     fn process_group(&mut self, group: Vec<WriterJob>) {
+        // Another thread may resume the log at any moment, so an earlier error must not halt it again.
+        if let Some(halted) = self.shared.halted() {
+            group.into_iter().for_each(|work| self.refuse(work, &halted));
+            return;
+        }
         let mut stage = Stage {
             position: self.position.clone(),
             puts: BTreeMap::new(),
@@ -163,7 +168,7 @@ impl Writer {
             replies: Vec::new(),
         };
         let mut group = group.into_iter();
-        let mut trouble = self.shared.halted();
+        let mut trouble = None;
         while trouble.is_none() {
             let Some(work) = group.next() else { break };
             trouble = self.stage(work, &mut stage).err();
