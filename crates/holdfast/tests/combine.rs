@@ -32,7 +32,7 @@ fn apply_shop(sandbox: &Sandbox, check: &str, rules: &str) -> impl Fn(u16) {
     let site = SITE.replace("{e1}", &e1.to_string()).replace("{e2}", &e2.to_string());
     let site = site.replace("TIMES", "interval: 1s, timeout: 900ms, rise: 1, fall: 1");
     apply(sandbox, &site.replace("CHECK", check).replace("RULES", rules));
-    until(sandbox, "explain shop", "shop is UP");
+    until(sandbox, "explain shop", "shop is UP: 2 of 2 endpoints up");
     move |code| status.store(code, Ordering::Relaxed)
 }
 
