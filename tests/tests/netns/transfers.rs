@@ -123,7 +123,8 @@ fn pin_secondary_offline(scene: &mut Scene) -> Result<Secondary> {
     scene.cluster.kill9(1)?;
     scene.cluster.kill9(2)?;
     offline::await_no_quorum(scene, 0)?;
-    offline::reader(scene).does(&format!("{} --for 1h", offline::PIN))?;
+    let output = offline::reader(scene).does(&format!("{} --for 1h 2>&1", offline::PIN))?;
+    ensure!(output.contains(&format!("query each secondary for {NAME}")), "{output}");
     await_at(scene, &[&knot], &scene.answer_us())?;
     Ok(knot)
 }

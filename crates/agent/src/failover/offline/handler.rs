@@ -170,13 +170,8 @@ impl OfflineHandler {
         let zone = answer::zone_of(agreed, name)
             .filter(|_| !status.spec.dns.external)
             .map(|zone| &zone.zone);
-        if let Some(zone) = zone.filter(|zone| zone.transfer.has_secondaries())
-            && view.answers.logic_version < OFFLINE_SERIALS
-        {
-            notes.push(format!(
-                "secondaries of zone {} are not updated until the group has a quorum again",
-                zone.name
-            ));
+        if let Some(zone) = zone.filter(|zone| zone.transfer.has_secondaries()) {
+            notes.push(secondaries_note(&zone.name, name, view.answers.logic_version));
         }
         let adopted = view.offline.services.get(id).and_then(|mark| mark.adopted);
         if let Some(adopted) =
@@ -190,6 +185,20 @@ impl OfflineHandler {
         let answer = answers.of_service(name).map(|answer| answer.as_ref().clone());
         OrderReceipt { answer, left, notes }
     }
+}
+
+/// Warns that secondaries may keep their answer. The agent cannot know which serials it has missed.
+fn secondaries_note(apex: &DnsName, name: &DnsName, logic_version: u32) -> String {
+    if logic_version < OFFLINE_SERIALS {
+        return format!(
+            "secondaries of zone {apex} are not updated until the group has a quorum again"
+        );
+    }
+    format!(
+        "secondaries of zone {apex} may ignore this change if this agent was down or cut off \
+         while the others had a quorum; query each secondary for {name}, and force a zone \
+         transfer from this agent where the answer differs"
+    )
 }
 
 /// Returns the records at the names of a service's endpoints, which do not depend on their health.
