@@ -14,6 +14,7 @@ use holdfast_failover::sample::EndpointRole;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_failover::writer::Writer;
 use holdfast_ops::alert::{AlertFamily, AlertKey, OutsideReport};
+use holdfast_ops::resource::Slo;
 use holdfast_types::id::{EndpointName, ServiceId};
 use holdfast_types::spec::AddressFamily;
 
@@ -150,6 +151,15 @@ fn who_drifted(view: &View, key: &AlertKey, resource: &str) -> String {
     format!("configuration drift: {user} changed {resource} outside the manifest set {owner}")
 }
 
+/// Names the journey of an SLO if it has one, because the SLO's own service may be healthy.
+fn measured_by_slo(view: &View, service: &str, slo: &str) -> String {
+    let slo = slo.parse().ok().and_then(|name| Slo::named(&view.resources, &name));
+    match slo.and_then(|slo| slo.journey.as_ref()) {
+        Some(journey) => format!("journey {journey}"),
+        None => service.to_string(),
+    }
+}
+
 fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
     use AlertFamily as F;
     let (service, part) = subject.split_once(':').unwrap_or((subject, ""));
@@ -178,10 +188,12 @@ fn summary(view: &View, key: &AlertKey, subject: &str) -> String {
             format!("{} used {used}: {}", label("user"), label("command"))
         }
         Some(F::BudgetBurnsFast) => {
-            format!("{service} is rapidly burning the error budget of SLO {part}")
+            let measured = measured_by_slo(view, service, part);
+            format!("{measured} is rapidly burning the error budget of SLO {part}")
         }
         Some(F::BudgetBurnsSlowly) => {
-            format!("{service} is burning more error budget than SLO {part} allows")
+            let measured = measured_by_slo(view, service, part);
+            format!("{measured} is burning more error budget than SLO {part} allows")
         }
         Some(F::CertificateEnds) => format!("the certificate of agent {subject} expires soon"),
         Some(F::CheckUnjudged) => {

@@ -20,6 +20,7 @@ use serde_json::{Value, json};
 
 use super::*;
 use crate::State;
+use crate::analysis::advice::advice;
 use crate::audit::chain::Record;
 use crate::log::command::{Actor, ActorKind, Command, Entry};
 
@@ -451,6 +452,12 @@ fn a_journey_spends_its_budget_while_too_few_of_its_services_work() {
         }
         group.pass(600_000);
         assert_eq!(group.bad(), downtime, "at least {at_least}");
+
+        let view = group.state.view();
+        for family in [AlertFamily::BudgetBurnsFast, AlertFamily::BudgetBurnsSlowly] {
+            let summary = advice(&view, &AlertKey::new(family.label(), "shop:up")).summary;
+            assert!(summary.starts_with("journey buy is"), "{summary}");
+        }
     }
 }
 
