@@ -180,7 +180,7 @@ fn overdue_job_findings(inventory: &Inventory) -> Vec<BacklogCandidate> {
             let key =
                 AlertKey::new(AlertFamily::ServiceDegraded.label(), &format!("{id}:check:{check}"));
             if alerts.iter().any(|alert| alert.key == key.as_str() && alert.ended_at_ms.is_none()) {
-                let text = format!("job {check} has reported no success within {}", spelled(ttl));
+                let text = format!("job {check} has no success on record within {}", spelled(ttl));
                 let next = format!("holdfast explain {id}");
                 found.push(
                     BacklogCandidate::new(Kind::LateJob, text, &next)
