@@ -165,7 +165,8 @@ impl Segments {
         packing: PackingMode,
     ) -> Result<(), StoreError> {
         let records: Vec<_> = records.iter().map(|(key, bytes)| (*key, bytes.as_slice())).collect();
-        if !may_segment && self.newest().is_none() {
+        let newest = self.newest();
+        if !may_segment && newest.is_none() {
             return self.root.insert(&records, PackingMode::Single);
         }
         for part in records.chunk_by(|one, next| first_of(one.0) == first_of(next.0)).rev() {
@@ -185,6 +186,11 @@ impl Segments {
             // The root keeps the layout that every release reads.
             database.insert(part, if is_segment { packing } else { PackingMode::Single })?;
             self.finish_change(&database)?;
+        }
+        // sled still caches all pages of a segment that was just filled, and few of them are read.
+        if let Some(filled) = newest.filter(|_| self.newest() != newest) {
+            self.recent.lock().retain(|first| *first != filled);
+            self.close_if_idle(filled);
         }
         Ok(())
     }
@@ -324,23 +330,58 @@ impl Segments {
 mod tests {
     use super::*;
 
+    fn write(segments: &Segments, sequences: RangeInclusive<u64>) {
+        let records = sequences.map(|sequence| (sequence, vec![1])).collect();
+        segments.insert(&records, true, PackingMode::Packed).expect("writes");
+    }
+
+    fn open_segments(segments: &Segments) -> Vec<u64> {
+        let slots = segments.slots.lock();
+        slots.iter().filter(|(_, slot)| slot.lock().is_some()).map(|(first, _)| *first).collect()
+    }
+
+    #[test]
+    fn a_filled_segment_is_closed_when_the_next_one_begins() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let segments = Segments::open(dir.path(), 1 << 20).expect("opens");
+        write(&segments, 1..=15);
+        assert_eq!(open_segments(&segments), [8]);
+        write(&segments, 16..=20);
+        assert_eq!(open_segments(&segments), [16]);
+        write(&segments, 21..=26);
+        assert_eq!(open_segments(&segments), [24]);
+        for sequence in 1..=26 {
+            assert_eq!(segments.get(sequence).expect("reads"), Some(vec![1]));
+        }
+    }
+
+    #[test]
+    fn a_filled_segment_stays_open_until_its_reader_is_done() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let segments = Segments::open(dir.path(), 1 << 20).expect("opens");
+        write(&segments, 1..=12);
+        let in_use = segments.database_of(8).expect("opens");
+        write(&segments, 13..=20);
+        assert_eq!(open_segments(&segments), [8, 16]);
+        drop(in_use);
+        segments.close_idle_segments();
+        segments.close_idle_segments();
+        assert_eq!(open_segments(&segments), [16]);
+    }
+
     #[test]
     fn only_the_newest_segment_stays_open_at_rest() {
         let dir = tempfile::tempdir().expect("a directory");
         let segments = Segments::open(dir.path(), 1 << 20).expect("opens");
-        segments
-            .insert(&(1..32).map(|key| (key, vec![1])).collect(), true, PackingMode::Packed)
-            .expect("writes");
-        let open =
-            || [8, 16, 24].map(|first| segments.slot(first).expect("exists").lock().is_some());
+        write(&segments, 1..=31);
         let in_use = segments.database_of(8).expect("opens");
         segments.close_idle_segments();
-        assert_eq!(open(), [true, true, true]);
+        assert_eq!(open_segments(&segments), [8, 16, 24]);
         segments.close_idle_segments();
-        assert_eq!(open(), [true, false, true]);
+        assert_eq!(open_segments(&segments), [8, 24]);
         drop(in_use);
         segments.close_idle_segments();
-        assert_eq!(open(), [false, false, true]);
+        assert_eq!(open_segments(&segments), [24]);
         assert_eq!(segments.get(9).expect("reads"), Some(vec![1]));
     }
 }
