@@ -142,7 +142,7 @@ fn most_endpoints_die_with(scene: &mut Scene, agent: usize) -> Result<()> {
         anyhow::Ok(())
     };
     for name in &names {
-        scene.cluster.await_verdict(0, (name, "eu"), pb::Verdict::Up)?;
+        await_up_for_every_observer(scene, name)?;
     }
     answered(scene, RACK)?;
     let alive: Vec<Ipv4Addr> =
@@ -158,6 +158,21 @@ fn most_endpoints_die_with(scene: &mut Scene, agent: usize) -> Result<()> {
     // What dies with this story has to be decided before the answers are held against the records.
     drop(rack);
     answered(scene, scene.us.address())
+}
+
+/// Waits until every observer has seen the endpoint `eu` of a service pass its check.
+///
+/// The verdict can come earlier. An observer that has never reached an endpoint distrusts its
+/// failure during the first 20 s in which the anchors are silent.
+fn await_up_for_every_observer(scene: &Scene, service: &str) -> Result<()> {
+    poll::until(&format!("that every observer sees eu of {service} up"), LIMIT, || {
+        let status = scene.cluster.service_as_seen_by(0, service)?.status.unwrap_or_default();
+        let endpoints = status.endpoints.iter().filter(|one| one.endpoint == "eu");
+        let regions: Vec<_> = endpoints.flat_map(|one| &one.regions).collect();
+        let up: u32 = regions.iter().map(|region| region.up).sum();
+        ensure!(usize::try_from(up)? == scene.cluster.running().len(), "{regions:?}");
+        Ok(())
+    })
 }
 
 /// Whoever configures agents, declares a service or removes a member is told which loss would end failover.
