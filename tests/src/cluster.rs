@@ -587,6 +587,18 @@ impl Cluster {
         Ok(())
     }
 
+    /// Waits until `holdfast audit search` with these options prints all of `expected`.
+    ///
+    /// An agent stores a record shortly after it acknowledges the change.
+    pub fn await_audited(&self, options: &[&str], expected: &[&str]) -> Result<()> {
+        let words = [&["audit", "search"], options].concat();
+        poll::until(&format!("{expected:?} in the audit log"), LIMIT, || {
+            let found = self.cli(&words)?.ok()?;
+            ensure!(expected.iter().all(|text| found.contains(text)), "{found}");
+            Ok(())
+        })
+    }
+
     /// Waits until an endpoint of a service is judged so, as this agent sees it.
     pub fn await_verdict(
         &self,

@@ -73,8 +73,7 @@ fn curl_follows_the_guide() -> Result<()> {
         let denied = reader.does(&register.replace("\"batch\"", "\"shop\"")).err();
         let denied = format!("{:#}", denied.context("the token registered in another service")?);
         ensure!(denied.contains("403") && denied.contains("the scope of API token"), "{denied}");
-        let audit = cluster.cli(&["audit", "search", "--actor", "batch"])?.ok()?;
-        ensure!(audit.contains("(batch-hosts)"), "the audit log does not name the token:\n{audit}");
+        cluster.await_audited(&["--actor", "batch"], &["(batch-hosts)"])?;
         the_cli_uses_the_token(cluster, dir)?;
 
         let mut curl = cluster.client.command("bash");

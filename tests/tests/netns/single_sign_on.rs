@@ -148,8 +148,7 @@ fn users_sign_in_and_get_only_what_a_binding_grants_them() -> Result<()> {
         ensure!(ann.login_file()?.metadata()?.permissions().mode() & 0o777 == 0o600);
         ann.run("pause --for 1m --reason test --yes")?.ok()?;
         ann.run("resume --reason test --yes")?.ok()?;
-        let audit = scene.cluster.cli(&["audit", "search", "-o", "json"])?.ok()?;
-        ensure!(audit.contains("oidc:ann@hf.test") && audit.contains("oidc:sre"), "{audit}");
+        scene.cluster.await_audited(&["-o", "json"], &["oidc:ann@hf.test", "oidc:sre"])?;
         refused(&ann.run("settings set --ttl-floor 2s")?, 5, "no role that allows `administer`")?;
         refused(&ann.run("status --endpoint 10.77.0.4:7444")?, 64, "holdfast login")?;
 

@@ -158,9 +158,8 @@ fn nobody_changes_what_no_rule_gives_them() -> Result<()> {
             let here = scene.cluster.ask(way.0, &format!("a.lab.{ZONE}"))?;
             ensure!(here == missing(), "{here:?}");
         }
-        let refused = ["audit", "search", "--kind", "command.refused", "-o", "table"];
-        let refused = scene.cluster.cli(&refused)?.ok()?;
-        ensure!(refused.contains("allows key stranger.hf.test"), "{refused}");
+        let refused = ["--kind", "command.refused", "-o", "table"];
+        scene.cluster.await_audited(&refused, &["allows key stranger.hf.test"])?;
         ask_and_list(scene, &file, &add)
     })
 }
@@ -178,10 +177,7 @@ fn ask_and_list(scene: &Scene, file: &Path, add: &str) -> Result<()> {
     ensure!(exported.contains(&format!("{host}. 1 IN A {FIRST}")), "{exported}");
     let declared = scene.cluster.cli(&["zone", "get", ZONE, "--manifest", "yaml"])?.ok()?;
     ensure!(!declared.contains(&host), "{declared}");
-    let events =
-        scene.cluster.cli(&["audit", "search", "--kind", "zone.updated", "-o", "table"])?.ok()?;
-    ensure!(events.contains(KEY) && events.contains(&host), "{events}");
-    Ok(())
+    scene.cluster.await_audited(&["--kind", "zone.updated", "-o", "table"], &[KEY, &host])
 }
 
 #[test]

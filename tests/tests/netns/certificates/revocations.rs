@@ -40,8 +40,7 @@ fn a_stream_ends(cluster: &Cluster) -> Result<()> {
         Ok(())
     })?;
     cluster.running().into_iter().try_for_each(|place| await_refusal_of_ada(cluster, place))?;
-    let audit = cluster.cli(&["audit", "search", "--kind", "certificate.revoked"])?.ok()?;
-    ensure!(audit.contains("user ada") && audit.contains("lost"), "{audit}");
+    cluster.await_audited(&["--kind", "certificate.revoked"], &["user ada", "lost"])?;
     let listed = with_pki(cluster, "ca list")?.ok()?;
     ensure!(
         listed.lines().any(|line| line.contains("user ada") && line.contains("revoked")),

@@ -44,9 +44,8 @@ fn what_nsupdate_registers_is_probed_and_served_while_it_is_up() -> Result<()> {
         let replace = [format!("del {NAME} A"), format!("add {NAME} 60 A {ANOTHER}")];
         update(leader, &replace)?;
         scene.await_everywhere(&Answer::of(&[ANOTHER]))?;
-        let events = ["audit", "search", "--kind", "endpoint.deregistered", "-o", "table"];
-        let events = scene.cluster.cli(&events)?.ok()?;
-        ensure!(events.contains(KEY) && events.contains("ip-10-77-0-34"), "{events}");
+        let events = ["--kind", "endpoint.deregistered", "-o", "table"];
+        scene.cluster.await_audited(&events, &[KEY, "ip-10-77-0-34"])?;
 
         for line in [format!("add {NAME} 1 TXT x"), format!("add b.{ZONE} 1 A {FIRST}")] {
             expect_code(nsupdate(scene, (leader, false), Some(&file), &[&line]), "REFUSED")?;
