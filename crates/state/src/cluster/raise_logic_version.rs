@@ -8,8 +8,8 @@ use alloc::collections::BTreeSet;
 
 use holdfast_types::logic_version::{
     ALERTING, CNAME_FLATTENING, CREDENTIAL_INVENTORY, DURABLE_WRITERS, EARLY_WARNINGS,
-    ENDPOINT_EXCLUSIONS, OVERRIDE_RECORDS, POOL_ADMISSION, RBAC, RECOVERY_SERIAL_SKIP,
-    UNIQUE_HTTPS_HINTS,
+    ENDPOINT_EXCLUSIONS, FAMILY_SERIALS, OVERRIDE_RECORDS, POOL_ADMISSION, RBAC,
+    RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
 };
 use holdfast_types::name::DnsName;
 use holdfast_types::stored;
@@ -18,6 +18,7 @@ use crate::State;
 use crate::log::command::{Rejection, Reply};
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
+use crate::store::snapshot::ServiceState;
 use crate::view::publish::zone_of;
 
 impl State {
@@ -42,10 +43,14 @@ impl State {
             self.bind_everybody(work, before);
         }
         if comes(UNIQUE_HTTPS_HINTS) {
-            self.touch_zones_with(work.index, |service| service.dns.https.is_some());
+            self.touch_zones_with(work.index, |service| service.spec.dns.https.is_some());
         }
         if comes(CNAME_FLATTENING) {
-            self.touch_zones_with(work.index, |service| service.host_names().next().is_some());
+            self.touch_zones_with(work.index, |service| service.spec.host_names().next().is_some());
+        }
+        if comes(FAMILY_SERIALS) {
+            // Secondaries may have missed a change of these answers.
+            self.touch_zones_with(work.index, |service| service.selection.family.is_some());
         }
         if comes(DURABLE_WRITERS) {
             self.adopt_writers();
@@ -82,13 +87,9 @@ impl State {
 
     /// Raises the serials of zones with services whose records the new rules may change, so that
     /// secondaries fetch them.
-    fn touch_zones_with(
-        &mut self,
-        index: u64,
-        changes: fn(&holdfast_types::spec::Service) -> bool,
-    ) {
-        let services = self.data.services.values().map(|service| &service.spec);
-        let names = services.filter(|spec| changes(spec)).map(|spec| &spec.dns.name);
+    fn touch_zones_with(&mut self, index: u64, changes: fn(&ServiceState) -> bool) {
+        let services = self.data.services.values().filter(|service| changes(service));
+        let names = services.map(|service| &service.spec.dns.name);
         let zones: BTreeSet<DnsName> = names.filter_map(|name| zone_of(&self.data, name)).collect();
         zones.iter().for_each(|apex| self.touch_zone(apex, index));
     }

@@ -15,7 +15,8 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Blocked, Decision};
 use holdfast_types::id::{EndpointName, Epoch, ServiceId};
 use holdfast_types::logic_version::{
-    BOUNDED_DAMPING, BUDGETS_BY_TIER, OVERRIDE_RECORDS, POOL_MOVES_ONLY, RECOVERY_PLANS,
+    BOUNDED_DAMPING, BUDGETS_BY_TIER, FAMILY_SERIALS, OVERRIDE_RECORDS, POOL_MOVES_ONLY,
+    RECOVERY_PLANS,
 };
 use holdfast_types::spec::{AddressFamily, AllDown, Settings};
 use holdfast_types::time::Timestamp;
@@ -149,6 +150,7 @@ impl State {
         } else {
             cause
         };
+        self.touch_zone_if_family_changes(id, &selection, work.index);
         let changed = self.change_service(id, |service, data| {
             if !settled {
                 work.emit_as_group(Some(id), Event::DecisionUnsettled);
@@ -201,6 +203,18 @@ impl State {
         });
         if let Some(name) = changed.flatten() {
             self.touch_zone(&name, work.index);
+        }
+    }
+
+    /// Raises the serial of a service's zone if `next` answers an address family differently.
+    ///
+    /// The served endpoints may stay the same. For example, the SRV and HTTPS records gain the last
+    /// endpoint of a family when it recovers, although it was served while it was down.
+    fn touch_zone_if_family_changes(&mut self, id: &ServiceId, next: &Selection, index: u64) {
+        let Some(service) = self.data.services.get(id) else { return };
+        if self.data.logic_version >= FAMILY_SERIALS && service.selection.family != next.family {
+            let name = service.spec.dns.name.clone();
+            self.touch_zone(&name, index);
         }
     }
 }

@@ -197,7 +197,7 @@ fn sensible() -> impl Strategy<Value = Declared> {
     })
 }
 
-fn beginning(declared: Declared) -> Vec<Intent> {
+pub(crate) fn beginning(declared: Declared) -> Vec<Intent> {
     let admit = |agent: u8| What::Admit { agent, region: 0, observer: true };
     let zone = What::Zone { zone: 0, records: 0, secondary: false, revision: None };
     let all_up = |agent| {

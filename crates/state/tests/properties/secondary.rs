@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use holdfast_failover::answer::{AnswerRecord, all_records};
 use holdfast_failover::answers::Answers;
+use holdfast_state::view::View;
 use holdfast_types::DnsName;
+use holdfast_types::logic_version::FAMILY_SERIALS;
 use holdfast_types::spec::{NameServer, Soa};
 
 use crate::properties::intent::{Intent, Passing, What};
@@ -23,6 +25,15 @@ pub(crate) fn leading_away(intents: Vec<Intent>) -> Vec<Intent> {
         all.push(plain(What::Register { service: 0, pool: 0, endpoint, address }));
     }
     all
+}
+
+/// Returns `true` if the answer of an address family changed under a logic version that raises no
+/// serial for it. Released versions cannot be corrected, because their agents apply the same log.
+pub(crate) fn is_missed_by_released_logic(before: &View, after: &View) -> bool {
+    let has_new_family = after.services.iter().any(|(id, now)| {
+        before.services.get(id).is_some_and(|was| was.selection.family != now.selection.family)
+    });
+    after.answers.logic_version < FAMILY_SERIALS && has_new_family
 }
 
 /// A zone but its serial.

@@ -1,0 +1,108 @@
+//! Secondaries receive records that change while the served endpoints stay the same.
+
+use std::time::Duration;
+
+use holdfast_state::State;
+use holdfast_types::logic_version::FAMILY_SERIALS;
+use holdfast_types::{GroupId, Timestamp};
+
+use crate::properties::intent::{Declared, Intent, Passing, Said, What, beginning};
+use crate::properties::lower::lower;
+use crate::properties::secondary::Given;
+
+const UP: u8 = 2;
+const DOWN: u8 = 3;
+
+struct Cluster {
+    state: State,
+    clock: Timestamp,
+}
+
+impl Cluster {
+    /// Returns a cluster that serves the last IPv4 endpoint of a service although it is down.
+    fn with_ipv4_down(logic_version: u32) -> Self {
+        let mut cluster =
+            Self { state: State::new(GroupId(1)), clock: Timestamp(1_767_225_600_000) };
+        for intent in beginning(service()) {
+            cluster.apply(intent.what);
+        }
+        // The preferred pool gets a host name that never resolves, and an IPv6 address.
+        for (endpoint, address) in [(0, 3), (1, 2)] {
+            cluster.apply(What::Register { service: 0, pool: 0, endpoint, address });
+        }
+        cluster.report(&[UP, UP, UP]);
+        cluster.apply(What::Logic(logic_version));
+        cluster.report(&[UP, UP, DOWN]);
+        cluster
+    }
+
+    fn apply(&mut self, what: What) {
+        let intent = Intent { passing: Passing::By(1000), request: None, what };
+        let entry = lower(&intent, &self.state, &mut self.clock);
+        self.state.apply(self.state.index() + 1, &entry).outcome.result.expect("accepted");
+    }
+
+    fn report(&mut self, opinions: &[u8]) {
+        for agent in 0..3 {
+            let opinions = opinions.to_vec();
+            self.apply(What::Say(Said { agent, boot: 1, step: 1, extent: 0, opinions, since: 10 }));
+        }
+    }
+
+    fn recover_ipv4(&mut self) {
+        self.report(&[UP, UP, UP]);
+    }
+
+    /// Returns the records of the zone, and its serial.
+    fn zone(&mut self) -> (Given, u32) {
+        let apex = "example.test".parse().expect("a name");
+        Given::of(&self.state.view().answers, &apex).expect("the zone is served")
+    }
+}
+
+fn service() -> Declared {
+    Declared {
+        service: 0,
+        name: 0,
+        policy: 0,
+        pools: vec![(10, 1, vec![0, 1]), (20, 1, vec![2])],
+        checks: 1,
+        regions: 7,
+        veto: 33,
+        observe: false,
+        manual: false,
+        hold_down: Duration::ZERO,
+        cooldown: Duration::ZERO,
+        max_moves: 1,
+        window: Duration::from_secs(1),
+        all_down: 0,
+        ttl: Duration::from_secs(30),
+    }
+}
+
+#[test]
+fn the_serial_grows_when_the_last_endpoint_of_a_family_recovers() {
+    let mut cluster = Cluster::with_ipv4_down(FAMILY_SERIALS);
+    let (old_records, old_serial) = cluster.zone();
+    let epochs = |cluster: &mut Cluster| -> Vec<_> {
+        cluster.state.view().services.values().map(|service| service.epoch).collect()
+    };
+    let old_epochs = epochs(&mut cluster);
+    cluster.recover_ipv4();
+    let (records, serial) = cluster.zone();
+    assert_eq!(epochs(&mut cluster), old_epochs, "the served endpoints stay the same");
+    assert_ne!(records, old_records);
+    assert!(serial > old_serial, "{serial} after {old_serial}");
+}
+
+#[test]
+fn an_upgrade_raises_the_serial_that_the_released_logic_kept() {
+    let mut cluster = Cluster::with_ipv4_down(FAMILY_SERIALS - 1);
+    let (old_records, old_serial) = cluster.zone();
+    cluster.recover_ipv4();
+    let (records, serial) = cluster.zone();
+    assert_ne!(records, old_records);
+    assert_eq!(serial, old_serial, "the released logic is unchanged");
+    cluster.apply(What::Logic(FAMILY_SERIALS));
+    assert!(cluster.zone().1 > old_serial);
+}
