@@ -1,7 +1,5 @@
 //! Secondaries receive records that change while the served endpoints stay the same.
 
-use std::time::Duration;
-
 use holdfast_state::State;
 use holdfast_types::logic_version::FAMILY_SERIALS;
 use holdfast_types::{GroupId, Timestamp};
@@ -9,6 +7,7 @@ use holdfast_types::{GroupId, Timestamp};
 use crate::properties::intent::{Declared, Intent, Passing, Said, What, beginning};
 use crate::properties::lower::lower;
 use crate::properties::secondary::Given;
+use crate::properties::template::declared;
 
 const UP: u8 = 2;
 const DOWN: u8 = 3;
@@ -23,7 +22,8 @@ impl Cluster {
     fn with_ipv4_down(logic_version: u32) -> Self {
         let mut cluster =
             Self { state: State::new(GroupId(1)), clock: Timestamp(1_767_225_600_000) };
-        for intent in beginning(service()) {
+        let pools = vec![(10, 1, vec![0, 1]), (20, 1, vec![2])];
+        for intent in beginning(Declared { pools, ..declared(0) }) {
             cluster.apply(intent.what);
         }
         // The preferred pool gets a host name that never resolves, and an IPv6 address.
@@ -57,26 +57,6 @@ impl Cluster {
     fn zone(&mut self) -> (Given, u32) {
         let apex = "example.test".parse().expect("a name");
         Given::of(&self.state.view().answers, &apex).expect("the zone is served")
-    }
-}
-
-fn service() -> Declared {
-    Declared {
-        service: 0,
-        name: 0,
-        policy: 0,
-        pools: vec![(10, 1, vec![0, 1]), (20, 1, vec![2])],
-        checks: 1,
-        regions: 7,
-        veto: 33,
-        observe: false,
-        manual: false,
-        hold_down: Duration::ZERO,
-        cooldown: Duration::ZERO,
-        max_moves: 1,
-        window: Duration::from_secs(1),
-        all_down: 0,
-        ttl: Duration::from_secs(30),
     }
 }
 

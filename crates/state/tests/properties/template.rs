@@ -140,7 +140,7 @@ fn stored(name: &str, argument: &str, data: &Snapshot) -> Option<Value> {
 }
 
 /// A service that fails over from `e0` in `pool-0` to `e1` in `pool-1` without delay.
-fn declared(number: u8) -> Declared {
+pub(crate) fn declared(number: u8) -> Declared {
     Declared {
         service: number,
         name: number,
