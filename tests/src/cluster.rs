@@ -591,9 +591,13 @@ impl Cluster {
     ///
     /// An agent stores a record shortly after it acknowledges the change.
     pub fn await_audited(&self, options: &[&str], expected: &[&str]) -> Result<()> {
-        let words = [&["audit", "search"], options].concat();
-        poll::until(&format!("{expected:?} in the audit log"), LIMIT, || {
-            let found = self.cli(&words)?.ok()?;
+        self.await_output(&[&["audit", "search"], options].concat(), expected)
+    }
+
+    /// Waits until a command succeeds and prints all of `expected`.
+    pub fn await_output(&self, words: &[&str], expected: &[&str]) -> Result<()> {
+        poll::until(&format!("{expected:?} in the output of {words:?}"), LIMIT, || {
+            let found = self.cli(words)?.ok()?;
             ensure!(expected.iter().all(|text| found.contains(text)), "{found}");
             Ok(())
         })

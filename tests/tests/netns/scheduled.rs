@@ -68,14 +68,6 @@ fn fails(status: &Value, reason: &str) -> bool {
     list(status, "failures").iter().any(|failure| failure["why"].to_string().contains(reason))
 }
 
-fn says(scene: &Scene, words: &[&str], awaited: &str) -> Result<()> {
-    poll::until(awaited, LIMIT, || {
-        let said = scene.cluster.cli(words)?.ok()?;
-        ensure!(said.contains(awaited), "{said}");
-        Ok(())
-    })
-}
-
 /// Errors: the audit log has two backups of one period.
 fn one_a_period(scene: &Scene) -> Result<()> {
     let said = scene.cluster.cli(&["audit", "search", "--kind", "backup.taken"])?.ok()?;
@@ -100,7 +92,7 @@ fn restore(scene: &mut Scene, reader: &Reader<'_>, files: &str) -> Result<()> {
     }
     scene.cluster.revive()?;
     scene.cluster.await_newest_rules()?;
-    says(scene, &["backup", "status"], "no backup is scheduled")?;
+    scene.cluster.await_output(&["backup", "status"], &["no backup is scheduled"])?;
     let key = "--sealing-key pki/seal.key";
     reader.does(&format!("holdfast cluster restore {files} {key} --reason test --yes"))?;
     scene.await_everywhere(&scene.answer_eu())
@@ -114,7 +106,7 @@ fn backups_are_taken_kept_and_rehearsed_as_the_guide_says_while_agents_come_and_
         let here = |text: &str| text.replace(DIRECTORY, &kept.to_string_lossy());
         scene.cluster.apply(&manifest::signed_zone(&scene.cluster.addresses()))?;
         reader.does("holdfast tsig add key.hf.test && holdfast zone dnssec enable hf.test")?;
-        says(scene, &["doctor", "--quick"], "no backup is scheduled")?;
+        scene.cluster.await_output(&["doctor", "--quick"], &["no backup is scheduled"])?;
         fs::create_dir(&kept)?;
         fs::write(kept.join("test-notes.txt"), "not ours")?;
         let table = here(&GUIDE.block("Schedule backups", "toml")?).replace("\"15m\"", "\"2s\"");
@@ -138,7 +130,7 @@ fn backups_are_taken_kept_and_rehearsed_as_the_guide_says_while_agents_come_and_
         next_backup(scene)?;
         next_backup(scene)?;
         one_a_period(scene)?;
-        says(scene, &["audit", "search", "--kind", "backup.deleted"], "test-")?;
+        scene.cluster.await_audited(&["--kind", "backup.deleted"], &["test-"])?;
         // The two newest, the one that was rehearsed last, and one that has just come.
         ensure!(backups_in(&kept)?.len() <= 4 && kept.join("test-notes.txt").exists());
         let proven = "holdfast_backup_rehearsal_last_timestamp_seconds";
@@ -158,7 +150,7 @@ fn a_full_directory_and_an_altered_series_raise_alerts_until_they_are_mended_lon
         let rest = "every = '2s'\nincrements = 50\nrehearse = '1s'";
         plan(scene, |place| format!("[backup]\nto = '{}/own{place}'\n{rest}", dir.display()))?;
         until(scene, "a full disk", |it| fails(it, "No space left on device"))?;
-        says(scene, &["alert", "list"], "BackupFails")?;
+        scene.cluster.await_output(&["alert", "list"], &["BackupFails"])?;
         next_backup(scene)?;
         ensure!(fs::read_dir(&own)?.count() <= 2 && backups_in(&own)?.is_empty(), "half a file");
         fs::remove_file(filler)?;
@@ -171,8 +163,8 @@ fn a_full_directory_and_an_altered_series_raise_alerts_until_they_are_mended_lon
             let file = Path::new(text("store")?).join(text("name")?);
             fs::write(&file, fs::read(&file)?.into_iter().rev().collect::<Vec<u8>>())?;
         }
-        says(scene, &["audit", "search", "--kind", "backup.rehearsal_failed"], "was altered")?;
-        says(scene, &["audit", "search", "--kind", "alert.began"], "RehearsalFailed")?;
+        scene.cluster.await_audited(&["--kind", "backup.rehearsal_failed"], &["was altered"])?;
+        scene.cluster.await_audited(&["--kind", "alert.began"], &["RehearsalFailed"])?;
         for block in RUNBOOKS.into_iter().flat_map(|page| shell_blocks(page.lines())) {
             reader.does(&block)?;
         }
@@ -234,8 +226,8 @@ fn a_bucket_that_hangs_or_is_unreachable_holds_nothing_up_long() -> Result<()> {
             ])?
             .ok()?;
         scene.await_failover(&scene.answer_us())?;
-        says(scene, &["alert", "list"], "BackupOverdue")?;
-        says(scene, &["doctor", "--quick"], "a backup is due every 2")?;
+        scene.cluster.await_output(&["alert", "list"], &["BackupOverdue"])?;
+        scene.cluster.await_output(&["doctor", "--quick"], &["a backup is due every 2"])?;
         let holder = &status["ledger"]["claim"]["agent"];
         let place = scene.cluster.nodes().iter().position(|node| *holder == node.name.as_str());
         let (place, began) = (place.context("an agent")?, tokio::time::Instant::now());
