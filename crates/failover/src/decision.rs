@@ -92,12 +92,34 @@ impl Selection {
         self.served.first().map(|first| &first.pool).filter(is_only_pool).or(Some(active))
     }
 
-    /// Returns `true` if clients get the same answer; of the basis, only shares matter.
+    /// Returns `true` if the same endpoints are served; of the basis, only shares matter.
+    ///
+    /// The DNS records can still differ: see [`same_records`](Self::same_records).
     pub fn same_answer(&self, other: &Self) -> bool {
         self.active == other.active
             && self.served == other.served
             && self.refused == other.refused
             && self.basis.has_shares() == other.basis.has_shares()
+    }
+
+    /// Returns `true` if the same endpoints are served, and each of them in the same DNS records.
+    pub fn same_records(&self, other: &Self) -> bool {
+        self.same_answer(other)
+            && (self.family == other.family || self.partly_served().eq(other.partly_served()))
+    }
+
+    /// Returns the served endpoints that a separate answer keeps out of some records.
+    ///
+    /// Each comes with its only address family, and with `true` if it is down, which keeps it out
+    /// of the SRV and HTTPS records. An IP address has only one family in any case.
+    fn partly_served(&self) -> impl Iterator<Item = (&EndpointName, AddressFamily, bool)> {
+        let separate = self.family_index();
+        self.served.iter().filter_map(move |one| {
+            let family = self.family.as_ref()?.family;
+            let is_down = separate.is_served_while_down(&one.endpoint);
+            let is_host = one.address.host_name().is_some() && separate.contains(&one.endpoint);
+            (is_down || is_host).then_some((&one.endpoint, family, is_down))
+        })
     }
 
     /// Returns `true` if the change leads clients to another pool.
@@ -129,7 +151,8 @@ impl Selection {
         &'a self,
         to: &'a Self,
     ) -> Option<(AddressFamily, [Option<&'a PoolName>; 2])> {
-        if self.active != to.active || to.basis == Basis::AllDown {
+        // A standby that was served while it was down gains no clients when it recovers.
+        if self.active != to.active || to.basis == Basis::AllDown || self.same_answer(to) {
             return None;
         }
         let active = self.active.as_ref();

@@ -287,5 +287,5 @@ pub const ENDPOINT_DELTAS: u32 = 19;
 pub const OFFLINE_SERIALS: u32 = 19;
 /// The audit record of an alert says whether it began muted.
 pub const MUTING_RECORDS: u32 = 19;
-/// A zone's serial grows when only the separate answer of an address family changes.
-pub const FAMILY_SERIALS: u32 = 19;
+/// The answer changes when an address family's records do, even if the same endpoints are served.
+pub const FAMILY_RECORDS: u32 = 19;

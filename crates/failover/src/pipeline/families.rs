@@ -10,7 +10,7 @@ use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
-use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool, Service};
+use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Pool};
 use holdfast_types::time::Timestamp;
 
 use super::gates::ChangeMotive;
@@ -20,15 +20,6 @@ use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, FamilyAnswer, Selection, Served};
 use crate::intent::Precedence;
 use crate::selection::{Admission, Families, serve};
-
-/// Returns `true` if one family can be left without an answer while the other has one.
-pub(super) fn is_dual_stack(spec: &Service) -> bool {
-    let has_only = |family| {
-        let mut addresses = spec.endpoints().map(|(_, endpoint)| &endpoint.address);
-        addresses.all(|it| matches!(it, Address::Ip(ip) if AddressFamily::of(*ip) == family))
-    };
-    !spec.is_exclusive() && !has_only(Ipv4) && !has_only(Ipv6)
-}
 
 impl<'a> Pipeline<'a> {
     /// Adds a separate answer for the family that the main answer lacks, if it lacks one.

@@ -119,7 +119,7 @@ impl<'a> Pipeline<'a> {
             return None;
         }
         let answer = self.answer(&mut next);
-        if !answer.same_answer(&draft.answer) {
+        if !answer.same_records(&draft.answer) {
             return Some((next, answer));
         }
         // A new home in another region would become visible, unapproved, when an override ends.

@@ -170,7 +170,7 @@ impl<'a> Pipeline<'a> {
             pin: pin_in_force(inputs.spec, inputs.overrides).map(|(_, pool)| pool),
             share,
             avoided: health::avoided_endpoints(&inputs, share.map(|(pool, _)| pool)),
-            is_dual_stack: families::is_dual_stack(inputs.spec),
+            is_dual_stack: inputs.spec.is_dual_stack(),
             has_failures: inputs.health.values().any(|health| health.judged == Verdict::Down),
             forced: health::forced_endpoints(&inputs),
             previously_served: OnceCell::new(),

@@ -43,7 +43,7 @@ impl<'a> Pipeline<'a> {
         let has_new_load = previous.memory.lowered != draft.memory.lowered
             || previous.memory.spill_pools != draft.memory.spill_pools
             || *previous.memory.spill_capacities != draft.memory.spill_capacities;
-        if has_new_load && !draft.is_overridden && !draft.answer.same_answer(previous.answer) {
+        if has_new_load && !draft.is_overridden && !draft.answer.same_records(previous.answer) {
             draft.cause.get_or_insert(Cause::Load);
         }
         let limit = self.inputs.limits.removals;

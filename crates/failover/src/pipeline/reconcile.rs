@@ -40,7 +40,7 @@ impl<'a> Pipeline<'a> {
             memory.home = Some(standby);
             answer = self.answer(&mut memory);
         }
-        let is_overridden = !answer.same_answer(previous);
+        let is_overridden = !answer.same_records(previous);
         DraftDecision { memory, answer, is_overridden, cause: None, blocked: None, recheck: None }
     }
 

@@ -227,16 +227,23 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
     let spans_pools = selection.family.is_none()
         && selection.served.windows(2).any(|pair| pair[0].pool != pair[1].pool);
     let pool = humanize::reported_pool(selection).filter(|_| !spans_pools);
-    match (pool, names.is_empty()) {
-        (Some(pool), true) => Some(format!("pool {pool}")),
-        (Some(pool), false) => {
-            let family = selection.family.as_ref().and_then(humanize::family_pool);
-            let family = family.map(|text| format!("; {text}")).unwrap_or_default();
-            Some(format!("pool {pool} ({}{family})", names.join(", ")))
-        }
-        (None, false) => Some(names.join(", ")),
-        (None, true) => None,
+    if names.is_empty() {
+        return pool.map(|pool| format!("pool {pool}"));
     }
+    let names = names.join(", ");
+    Some(match (pool, selection.family.as_ref().and_then(describe_family)) {
+        (Some(pool), Some(family)) => format!("pool {pool} ({names}; {family})"),
+        (Some(pool), None) => format!("pool {pool} ({names})"),
+        (None, Some(family)) => format!("{names} ({family})"),
+        (None, None) => names,
+    })
+}
+
+/// Says that an address family has failed over, or is served although it is down.
+fn describe_family(answer: &pb::FamilyAnswer) -> Option<String> {
+    let is_down = answer.basis() == pb::Basis::AllDown && !answer.endpoints.is_empty();
+    humanize::family_pool(answer)
+        .or_else(|| is_down.then(|| format!("{} is down", humanize::family(answer.family))))
 }
 
 /// Returns where a selection sends traffic.
@@ -313,6 +320,20 @@ mod tests {
         assert!(text.ends_with("so all endpoints are served"), "{text}");
         let detail = "refused (os error 111), reset (os error 104)".to_owned();
         assert!(failure(&pb::Failure { detail, ..Default::default() }).ends_with("refused, reset"));
+    }
+
+    #[test]
+    fn an_answer_says_that_an_address_family_is_served_while_down() {
+        let mut served = selection("eu", "e4").expect("a selection");
+        served.family = Some(pb::FamilyAnswer {
+            family: pb::AddressFamily::Ipv4.into(),
+            pool: None,
+            endpoints: vec!["e4".into()],
+            basis: pb::Basis::AllDown.into(),
+        });
+        assert_eq!(answer(Some(&served)), "pool eu (e4; IPv4 is down)");
+        served.active = None;
+        assert_eq!(answer(Some(&served)), "e4 (IPv4 is down)");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use alloc::collections::BTreeSet;
 
 use holdfast_types::logic_version::{
     ALERTING, CNAME_FLATTENING, CREDENTIAL_INVENTORY, DURABLE_WRITERS, EARLY_WARNINGS,
-    ENDPOINT_EXCLUSIONS, FAMILY_SERIALS, OVERRIDE_RECORDS, POOL_ADMISSION, RBAC,
+    ENDPOINT_EXCLUSIONS, FAMILY_RECORDS, OVERRIDE_RECORDS, POOL_ADMISSION, RBAC,
     RECOVERY_SERIAL_SKIP, UNIQUE_HTTPS_HINTS,
 };
 use holdfast_types::name::DnsName;
@@ -48,9 +48,9 @@ impl State {
         if comes(CNAME_FLATTENING) {
             self.touch_zones_with(work.index, |service| service.spec.host_names().next().is_some());
         }
-        if comes(FAMILY_SERIALS) {
+        if comes(FAMILY_RECORDS) {
             // Secondaries may have missed a change of these answers.
-            self.touch_zones_with(work.index, |service| service.selection.family.is_some());
+            self.touch_zones_with(work.index, |service| service.spec.is_dual_stack());
         }
         if comes(DURABLE_WRITERS) {
             self.adopt_writers();

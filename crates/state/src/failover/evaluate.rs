@@ -15,7 +15,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Blocked, Decision};
 use holdfast_types::id::{EndpointName, Epoch, ServiceId};
 use holdfast_types::logic_version::{
-    BOUNDED_DAMPING, BUDGETS_BY_TIER, FAMILY_SERIALS, OVERRIDE_RECORDS, POOL_MOVES_ONLY,
+    BOUNDED_DAMPING, BUDGETS_BY_TIER, FAMILY_RECORDS, OVERRIDE_RECORDS, POOL_MOVES_ONLY,
     RECOVERY_PLANS,
 };
 use holdfast_types::spec::{AddressFamily, AllDown, Settings};
@@ -140,6 +140,10 @@ impl State {
     ) {
         let (at, epoch) = (self.data.at, Epoch(self.entry_number()));
         let pools_only = self.data.logic_version >= POOL_MOVES_ONLY;
+        let is_same = match self.data.logic_version >= FAMILY_RECORDS {
+            true => Selection::same_records,
+            false => Selection::same_answer,
+        };
         let Decision { automatic, selection, cause, blocked, steps, recheck, settled, removed } =
             decision;
         self.count_removals(removed);
@@ -150,13 +154,18 @@ impl State {
         } else {
             cause
         };
-        self.touch_zone_if_family_changes(id, &selection, work.index);
         let changed = self.change_service(id, |service, data| {
             if !settled {
                 work.emit_as_group(Some(id), Event::DecisionUnsettled);
             }
-            note_blocked(work, id, service.blocked.as_deref(), blocked.as_ref());
-            let changed = !selection.same_answer(&service.selection);
+            let is_reported =
+                service.blocked.as_deref().zip(blocked.as_ref()).is_some_and(|(was, now)| {
+                    was.reason == now.reason && is_same(&was.wanted, &now.wanted)
+                });
+            if let Some(blocked) = blocked.as_ref().filter(|_| !is_reported) {
+                work.emit_as_group(Some(id), blocked_event(blocked));
+            }
+            let changed = !is_same(&selection, &service.selection);
             let from = (selection != *service.selection)
                 .then(|| core::mem::replace(&mut service.selection, Arc::new(compact(selection))));
             service.automatic = automatic;
@@ -205,18 +214,6 @@ impl State {
             self.touch_zone(&name, work.index);
         }
     }
-
-    /// Raises the serial of a service's zone if `next` answers an address family differently.
-    ///
-    /// The served endpoints may stay the same. For example, the SRV and HTTPS records gain the last
-    /// endpoint of a family when it recovers, although it was served while it was down.
-    fn touch_zone_if_family_changes(&mut self, id: &ServiceId, next: &Selection, index: u64) {
-        let Some(service) = self.data.services.get(id) else { return };
-        if self.data.logic_version >= FAMILY_SERIALS && service.selection.family != next.family {
-            let name = service.spec.dns.name.clone();
-            self.touch_zone(&name, index);
-        }
-    }
 }
 
 /// Returns the cause of a change that is not automatic, even if it had to wait for a verdict.
@@ -253,25 +250,12 @@ fn is_good(service: &ServiceState) -> bool {
         && service.selection.served.iter().any(|one| up(&one.endpoint))
 }
 
-fn note_blocked(
-    work: &mut ApplyContext<'_>,
-    id: &ServiceId,
-    before: Option<&Blocked>,
-    now: Option<&Blocked>,
-) {
-    let Some(now) = now else { return };
-    let same = before.is_some_and(|b| b.reason == now.reason && b.wanted.same_answer(&now.wanted));
-    if same {
-        return;
+fn blocked_event(blocked: &Blocked) -> Event {
+    let wanted = blocked.wanted.clone();
+    match blocked.reason {
+        BlockReason::ObserveMode => Event::MoveWithheld { wanted },
+        reason => Event::MoveBlocked { reason, wanted },
     }
-    let wanted = now.wanted.clone();
-    work.emit_as_group(
-        Some(id),
-        match now.reason {
-            BlockReason::ObserveMode => Event::MoveWithheld { wanted },
-            reason => Event::MoveBlocked { reason, wanted },
-        },
-    );
 }
 
 /// Returns the time of the first failed probe on an endpoint that a departure removed.

@@ -1,8 +1,8 @@
 //! Secondaries receive records that change while the served endpoints stay the same.
 
 use holdfast_state::State;
-use holdfast_types::logic_version::FAMILY_SERIALS;
-use holdfast_types::{GroupId, Timestamp};
+use holdfast_types::logic_version::FAMILY_RECORDS;
+use holdfast_types::{Epoch, GroupId, Timestamp};
 
 use crate::properties::intent::{Declared, Intent, Passing, Said, What, beginning};
 use crate::properties::lower::lower;
@@ -53,6 +53,10 @@ impl Cluster {
         self.report(&[UP, UP, UP]);
     }
 
+    fn epochs(&mut self) -> Vec<Epoch> {
+        self.state.view().services.values().map(|service| service.epoch).collect()
+    }
+
     /// Returns the records of the zone, and its serial.
     fn zone(&mut self) -> (Given, u32) {
         let apex = "example.test".parse().expect("a name");
@@ -62,27 +66,26 @@ impl Cluster {
 
 #[test]
 fn the_serial_grows_when_the_last_endpoint_of_a_family_recovers() {
-    let mut cluster = Cluster::with_ipv4_down(FAMILY_SERIALS);
+    let mut cluster = Cluster::with_ipv4_down(FAMILY_RECORDS);
     let (old_records, old_serial) = cluster.zone();
-    let epochs = |cluster: &mut Cluster| -> Vec<_> {
-        cluster.state.view().services.values().map(|service| service.epoch).collect()
-    };
-    let old_epochs = epochs(&mut cluster);
+    let old_epochs = cluster.epochs();
     cluster.recover_ipv4();
     let (records, serial) = cluster.zone();
-    assert_eq!(epochs(&mut cluster), old_epochs, "the served endpoints stay the same");
+    assert!(cluster.epochs() > old_epochs);
     assert_ne!(records, old_records);
     assert!(serial > old_serial, "{serial} after {old_serial}");
 }
 
 #[test]
 fn an_upgrade_raises_the_serial_that_the_released_logic_kept() {
-    let mut cluster = Cluster::with_ipv4_down(FAMILY_SERIALS - 1);
+    let mut cluster = Cluster::with_ipv4_down(FAMILY_RECORDS - 1);
     let (old_records, old_serial) = cluster.zone();
+    let old_epochs = cluster.epochs();
     cluster.recover_ipv4();
+    assert_eq!(cluster.epochs(), old_epochs);
     let (records, serial) = cluster.zone();
     assert_ne!(records, old_records);
     assert_eq!(serial, old_serial, "the released logic is unchanged");
-    cluster.apply(What::Logic(FAMILY_SERIALS));
+    cluster.apply(What::Logic(FAMILY_RECORDS));
     assert!(cluster.zone().1 > old_serial);
 }

@@ -8,7 +8,7 @@ use holdfast_failover::answer::{AnswerRecord, all_records};
 use holdfast_failover::answers::Answers;
 use holdfast_state::view::View;
 use holdfast_types::DnsName;
-use holdfast_types::logic_version::FAMILY_SERIALS;
+use holdfast_types::logic_version::FAMILY_RECORDS;
 use holdfast_types::spec::{NameServer, Soa};
 
 use crate::properties::intent::{Intent, Passing, What};
@@ -33,7 +33,7 @@ pub(crate) fn is_missed_by_released_logic(before: &View, after: &View) -> bool {
     let has_new_family = after.services.iter().any(|(id, now)| {
         before.services.get(id).is_some_and(|was| was.selection.family != now.selection.family)
     });
-    after.answers.logic_version < FAMILY_SERIALS && has_new_family
+    after.answers.logic_version < FAMILY_RECORDS && has_new_family
 }
 
 /// A zone but its serial.

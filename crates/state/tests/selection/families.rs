@@ -2,12 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_failover::answers::RecordSet;
 use holdfast_failover::decision::{Basis, Selection};
 use holdfast_failover::host_names::ResolvedHost;
 use holdfast_failover::quorum::Verdict;
-use holdfast_types::spec::{Address, AddressFamily};
+use holdfast_failover::service_sets::SetBuilder;
+use holdfast_failover::steer::Latencies;
+use holdfast_types::spec::{Address, AddressFamily, ServiceBinding, SvcParams};
 
-use super::{Brake, Case, Course, Fate, Order, Rule, World, active};
+use super::{Brake, Case, Course, Fate, HOUR, Order, Rule, World, active};
 
 /// Gives each endpoint an address by the end of its description: `4`, `6`, or `h` for a host name with both.
 fn world<const N: usize>(endpoints: [&str; N]) -> World<N> {
@@ -16,6 +19,7 @@ fn world<const N: usize>(endpoints: [&str; N]) -> World<N> {
     let name = || "lb.cloud.test".parse().expect("a name");
     world.hosts.0.insert(name(), ResolvedHost { addresses: vec![v4, v6], agent: None });
     for service in [&mut world.enforcing, &mut world.observing] {
+        service.dns.https = Some(ServiceBinding { params: SvcParams::default() });
         let declared = service.pools.iter_mut().flat_map(|pool| &mut pool.endpoints);
         for (endpoint, description) in declared.zip(endpoints) {
             endpoint.address = match &description[3..] {
@@ -28,7 +32,17 @@ fn world<const N: usize>(endpoints: [&str; N]) -> World<N> {
     world
 }
 
-fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule; 9] {
+/// Returns the A, AAAA, SRV and HTTPS records of a selection.
+fn record_sets<const N: usize>(world: &World<N>, selection: &Selection) -> Vec<RecordSet> {
+    let latencies = Latencies::default();
+    let builder = SetBuilder {
+        separate: selection.family.as_deref(),
+        ..SetBuilder::new(&world.enforcing, &world.hosts, HOUR, &latencies)
+    };
+    builder.sets(&selection.served)
+}
+
+fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule; 10] {
     let (world, order, brake) = (course.case.world, course.case.order, course.case.brake);
     let (now, before) = (&course.decision.selection, &course.before.selection);
     let has = |one: &Fate<'_>| {
@@ -56,8 +70,14 @@ fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule
         && before.separate(family).is_some_and(|it| it.pool.is_some())
         && active(before) == "eu"
         && !course.any(|one| one.was_served && one.was_down());
+    let keeps_records = now.same_records(before);
     [
         ("the rules settle", true, course.decision.settled),
+        (
+            "no DNS record changes unless the answer counts as changed",
+            keeps_records,
+            now == before || record_sets(world, now) == record_sets(world, before),
+        ),
         (
             "a family with an eligible endpoint is answered, and with nothing dead",
             is_free && is_offered && course.any(is_eligible),
@@ -82,15 +102,11 @@ fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule
             was_on_standby && matches!(brake, Brake::HoldDown | Brake::Cooldown),
             !uses("eu"),
         ),
-        (
-            "a brake keeps the answer",
-            course.is_by_itself() && brake.holds_all(),
-            now.same_answer(before),
-        ),
+        ("a brake keeps the answer", course.is_by_itself() && brake.holds_all(), keeps_records),
         (
             "stale and missing verdicts move nothing",
             course.had_answer() && !course.any(|one| one.verdict() != Verdict::Unknown),
-            now.same_answer(before),
+            keeps_records,
         ),
     ]
 }
@@ -117,7 +133,7 @@ fn hold_rules_in<'a, const N: usize>(
                 "deciding again changes no answer",
                 // An override that ends in the same entry can delay a removal behind a held move.
                 decision.blocked.is_none() || course.is_by_itself(),
-                again.same_answer(&decision.selection),
+                again.same_records(&decision.selection),
             );
             let rules = AddressFamily::ALL.into_iter().flat_map(|family| rules(&course, family));
             for (rule, ..) in
@@ -148,6 +164,13 @@ fn the_rules_hold_in_a_cooldown_without_verdicts_and_beside_a_stale_failure() {
 }
 
 #[test]
+fn the_last_ipv4_endpoint_leaves_and_rejoins_records_only_through_the_gates() {
+    for endpoints in [["e1:6", "u1:4"], ["e1:6", "u1:h"]] {
+        hold_rules(endpoints, 3);
+    }
+}
+
+#[test]
 #[ignore = "slow; .ci/long runs it"]
 fn a_dual_stack_pool_fails_over_to_a_host_name() {
     hold_rules(["e1:4", "e2:6", "u1:h"], 2);
@@ -165,6 +188,7 @@ fn pools_with_different_families_fail_over() {
     hold_rules(["e1:6", "e2:4", "u1:6"], 3);
     hold_rules(["e1:6", "u1:4", "u2:6"], 3);
     hold_rules(["e1:4", "u1:4", "u2:6"], 3);
+    hold_rules(["e1:6", "e2:h", "u1:4"], 3);
 }
 
 #[test]

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::bounds::{LONGEST_RULE, LONGEST_TTL, within};
 use super::{
-    Address, AllDown, Check, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum, RegionRule,
-    ServiceBinding, ServiceContext, SpecError, Tier, spec_error,
+    Address, AddressFamily, AllDown, Check, Endpoint, FailoverRules, Mode, Policy, Pool, Quorum,
+    RegionRule, ServiceBinding, ServiceContext, SpecError, Tier, spec_error,
 };
 use crate::id::{EndpointName, ServiceId};
 use crate::logic_version::CNAME_FLATTENING;
@@ -118,6 +118,15 @@ impl Service {
     /// Returns `true` if the service has both host-name and IP endpoints.
     pub fn mixes_names_and_ips(&self) -> bool {
         super::mix_names_and_ips(self.endpoints().map(|(_, endpoint)| endpoint))
+    }
+
+    /// Returns `true` if one address family can be left without an answer while the other has one.
+    pub fn is_dual_stack(&self) -> bool {
+        let has_only = |family| {
+            let mut addresses = self.endpoints().map(|(_, endpoint)| &endpoint.address);
+            addresses.all(|it| matches!(it, Address::Ip(ip) if AddressFamily::of(*ip) == family))
+        };
+        !self.is_exclusive() && !AddressFamily::ALL.into_iter().any(has_only)
     }
 
     /// As [`validate`](Self::validate), by the rules of a logic version.

@@ -147,7 +147,7 @@ fn after<K: Ord + Clone, V>(map: &SharedMap<K, V>, last: Option<&K>) -> Option<K
 fn has_other_prospects(old: &ServiceStatus, new: &ServiceStatus) -> bool {
     let same = old.spec == new.spec
         && old.hosts == new.hosts
-        && old.selection.same_answer(&new.selection)
+        && old.selection.same_records(&new.selection)
         && old.ttl.served == new.ttl.served;
     !same
 }

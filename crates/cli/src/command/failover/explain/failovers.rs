@@ -106,7 +106,7 @@ pub(super) fn describe(
     left.retain(|name| !kept.contains(name));
     let why = match change.cause() {
         pb::Cause::Recovered => match difference(&change.after, &change.before)[..] {
-            [] if change.before.as_ref().is_some_and(is_all_down) => {
+            [] if change.before.as_ref().is_some_and(has_failed_family) => {
                 "an endpoint became healthy".to_owned()
             }
             [] => "failback after a recovery".to_owned(),
@@ -142,6 +142,11 @@ pub(super) fn describe(
 /// Returns `true` if the all-down policy made a selection.
 fn is_all_down(selection: &pb::Selection) -> bool {
     selection.basis() == pb::Basis::AllDown
+}
+
+/// Returns `true` if the all-down policy answers at least one address family.
+fn has_failed_family(selection: &pb::Selection) -> bool {
+    is_all_down(selection) || selection.family.iter().any(|it| it.basis() == pb::Basis::AllDown)
 }
 
 /// The endpoints of a selection, without those that the all-down policy chose for either family.
