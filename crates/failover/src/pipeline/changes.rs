@@ -28,6 +28,7 @@ impl<'a> Pipeline<'a> {
                 self.admit_endpoint(draft, pool, endpoint, is_outage);
             }
         }
+        self.restore_ipv4(draft);
         self.fail_back(draft, is_outage);
         self.fail_family_back(draft);
         self.rebalance(draft);
@@ -161,7 +162,7 @@ impl<'a> Pipeline<'a> {
         })
     }
 
-    fn awaits_admission(&self, endpoint: &Endpoint, memory: &RoutingMemory<'a>) -> bool {
+    pub(super) fn awaits_admission(&self, endpoint: &Endpoint, memory: &RoutingMemory<'a>) -> bool {
         !memory.is_admitted(endpoint) && self.health(&endpoint.name).known() == Verdict::Up
     }
 

@@ -199,7 +199,8 @@ impl<'a> Pipeline<'a> {
         let previous = self.inputs.previous.answer;
         main.basis == Basis::AllDown
             && main.active == previous.active
-            && previous.separate(Ipv4).is_some_and(|answer| answer.pool.is_some())
+            && (previous.separate(Ipv4).is_some_and(|answer| answer.pool.is_some())
+                || self.ipv4_pool_before_outage().is_some())
             && memory
                 .serving
                 .is_some_and(|pool| self.endpoints_in_family(pool, Ipv6).next().is_some())
@@ -339,7 +340,7 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns a pool's endpoints of a family; none while another pool is pinned.
-    fn endpoints_in_family(
+    pub(super) fn endpoints_in_family(
         &self,
         pool: &'a Pool,
         family: AddressFamily,
@@ -362,7 +363,7 @@ impl<'a> Pipeline<'a> {
             .filter(|(_, endpoint)| self.is_usable(endpoint, memory))
     }
 
-    fn can_serve_family(
+    pub(super) fn can_serve_family(
         &self,
         pool: &'a Pool,
         family: AddressFamily,

@@ -320,7 +320,8 @@ fn approval_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>) -> 
     let ProposedAnswerChange { from, to, .. } = change;
     let limits = &pipeline.inputs.limits;
     let [source, destination] = from.pool_move(to)?;
-    if limits.approved.is_some() && limits.approved == from.approval(to) {
+    let is_approved = limits.approved.is_some() && limits.approved == from.approval(to);
+    if is_approved || pipeline.is_ipv4_restored(from, to) {
         return None;
     }
     // An address family that rejoins the serving pool needs neither of the checks below.

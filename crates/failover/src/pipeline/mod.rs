@@ -27,6 +27,7 @@ mod choose;
 mod families;
 mod gates;
 mod health;
+mod ipv4_recovery;
 mod load;
 mod memory;
 mod reasons;

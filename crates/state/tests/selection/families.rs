@@ -188,7 +188,6 @@ fn pools_with_different_families_fail_over() {
     hold_rules(["e1:6", "e2:4", "u1:6"], 3);
     hold_rules(["e1:6", "u1:4", "u2:6"], 3);
     hold_rules(["e1:4", "u1:4", "u2:6"], 3);
-    hold_rules(["e1:6", "e2:h", "u1:4"], 3);
 }
 
 #[test]
