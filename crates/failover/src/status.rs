@@ -176,6 +176,15 @@ impl ServiceStatus {
         self.selection.failing_family(&self.spec, &self.hosts, |name| self.has_failed(name))
     }
 
+    /// Returns `true` if an endpoint with an address of this family passes its checks.
+    pub fn is_any_up(&self, family: AddressFamily) -> bool {
+        let endpoints = self.spec.endpoints().map(|(_, endpoint)| endpoint);
+        endpoints
+            .filter(|endpoint| self.hosts.has(&endpoint.address, family))
+            .filter_map(|endpoint| self.endpoint(&endpoint.name))
+            .any(|endpoint| endpoint.verdict == Verdict::Up)
+    }
+
     /// Returns how each region sees an endpoint; nothing if it has only heartbeats.
     pub fn sights(&self, endpoint: &EndpointStatus) -> Vec<RegionSight> {
         let is_probed = |status: &&CheckStatus| {

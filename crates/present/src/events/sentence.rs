@@ -241,9 +241,13 @@ fn place(selection: Option<&pb::Selection>) -> Option<String> {
 
 /// Says that an address family has failed over, or is served although it is down.
 fn describe_family(answer: &pb::FamilyAnswer) -> Option<String> {
-    let is_down = answer.basis() == pb::Basis::AllDown && !answer.endpoints.is_empty();
+    let is_down = is_served_while_down(answer);
     humanize::family_pool(answer)
         .or_else(|| is_down.then(|| format!("{} is down", humanize::family(answer.family))))
+}
+
+fn is_served_while_down(answer: &pb::FamilyAnswer) -> bool {
+    answer.basis() == pb::Basis::AllDown && !answer.endpoints.is_empty()
 }
 
 /// Returns where a selection sends traffic.
@@ -261,6 +265,9 @@ fn describe_blocked_change(wanted: Option<&pb::Selection>, reason: pb::BlockReas
     use pb::BlockReason::{HoldDown, Maintenance, ManualFailback};
     let is_failback = matches!(reason, HoldDown | Maintenance | ManualFailback);
     let change = if is_failback { "failback" } else { "failover" };
+    if wanted.and_then(|it| it.family.as_ref()).is_some_and(is_served_while_down) {
+        return format!("the change to {}", answer(wanted));
+    }
     if let Some(pb::Selection { active: Some(active), family: Some(separate), served, .. }) = wanted
         && let Some(first) = served.iter().find(|it| separate.endpoints.contains(&it.endpoint))
         && first.pool != *active
@@ -332,6 +339,10 @@ mod tests {
             basis: pb::Basis::AllDown.into(),
         });
         assert_eq!(answer(Some(&served)), "pool eu (e4; IPv4 is down)");
+        assert_eq!(
+            describe_blocked_change(Some(&served), pb::BlockReason::Paused),
+            "the change to pool eu (e4; IPv4 is down)"
+        );
         served.active = None;
         assert_eq!(answer(Some(&served)), "e4 (IPv4 is down)");
     }

@@ -6,7 +6,7 @@ use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
-use holdfast_failover::decision::BlockReason;
+use holdfast_failover::decision::{Basis, BlockReason};
 use holdfast_failover::intent::{Intent, IntentEffect};
 use holdfast_failover::outages::Outage;
 use holdfast_failover::quorum::Verdict;
@@ -408,12 +408,18 @@ fn describe_outage_extent(view: &View, key: &AlertKey) -> String {
     format!(": 0 of {} endpoints healthy", status.endpoints.len())
 }
 
-/// Returns `true` if a brake holds a move of the service; observe mode wants none.
+/// Returns `true` if a guardrail holds a change that could end an outage; observe mode wants none.
 ///
 /// People hear only of `ServiceDown` then, so that alert has to say what they can do.
 fn is_held(view: &View, id: &ServiceId) -> bool {
-    let blocked = view.services.get(id).and_then(|status| status.blocked.as_ref());
-    blocked.is_some_and(|blocked| blocked.reason != BlockReason::ObserveMode)
+    let Some(status) = view.services.get(id) else { return false };
+    let Some(blocked) = &status.blocked else { return false };
+    let could_help = if blocked.wanted.basis == Basis::AllDown {
+        status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up)
+    } else {
+        !blocked.wanted.is_all_down_in(AddressFamily::Ipv4) || status.is_any_up(AddressFamily::Ipv4)
+    };
+    could_help && blocked.reason != BlockReason::ObserveMode
 }
 
 fn what_is_degraded(view: &View, key: &AlertKey, service: &str, part: &str) -> String {

@@ -33,9 +33,12 @@ pub(super) fn families(status: &ServiceStatus, records: &[Intent]) -> Vec<Reason
         let served: Vec<String> =
             served.map(|one| format!("{}/{}", one.pool, one.endpoint)).collect();
         let waits = blocked_move(status, family).filter(|_| failing == Some(family));
+        let has_recovered = selection
+            .served_to(family, hosts)
+            .all(|one| status.endpoint(&one.endpoint).is_some_and(|it| it.verdict == Verdict::Up));
         let (outcome, why) = match selection.separate(family) {
             _ if served.is_empty() && waits.is_some() => ("down", "no address"),
-            _ if served.is_empty() && failing == Some(family) && is_any_up(status, family) => {
+            _ if served.is_empty() && failing == Some(family) && status.is_any_up(family) => {
                 ("down", "no address: an override or a rule excludes their healthy endpoints")
             }
             _ if served.is_empty() && failing == Some(family) => {
@@ -45,6 +48,9 @@ pub(super) fn families(status: &ServiceStatus, records: &[Intent]) -> Vec<Reason
                 ("excluded", "no address: overrides exclude their endpoints")
             }
             _ if served.is_empty() => ("none", "no address: no served endpoint has one"),
+            _ if selection.basis == Basis::AllDown && has_recovered => {
+                ("last_resort", ", by the all_down policy")
+            }
             _ if failing == Some(family) || selection.basis == Basis::AllDown => {
                 ("down", ", found down")
             }
@@ -59,15 +65,6 @@ pub(super) fn families(status: &ServiceStatus, records: &[Intent]) -> Vec<Reason
         Reason::new("family", outcome, text).fact("family", family.label())
     };
     AddressFamily::ALL.map(reason).into()
-}
-
-/// Returns `true` if an endpoint with an address of this family passes its checks.
-fn is_any_up(status: &ServiceStatus, family: AddressFamily) -> bool {
-    let endpoints = status.spec.endpoints().map(|(_, endpoint)| endpoint);
-    endpoints
-        .filter(|endpoint| status.hosts.has(&endpoint.address, family))
-        .filter_map(|endpoint| status.endpoint(&endpoint.name))
-        .any(|endpoint| endpoint.verdict == Verdict::Up)
 }
 
 /// Returns `true` if an override drains or forces down an endpoint of this family in a pool that serves.
