@@ -30,7 +30,7 @@ use holdfast_state::audit::chain::Record;
 use holdfast_state::log::event::Event;
 use holdfast_state::view::View;
 use holdfast_state::{Actor, Applied, Command, Entry, State, conditions};
-use holdfast_types::spec::{Address, Policy, Pool, RecordData, Tier};
+use holdfast_types::spec::{Address, AddressFamily, Policy, Pool, RecordData, Tier};
 use holdfast_types::zone::patch::ZonePatch;
 use holdfast_types::{AgentId, EndpointName, GroupId, ServiceId, Timestamp};
 use intent::{Intent, intents, intents_with_objectives};
@@ -106,7 +106,10 @@ impl Watched {
             let ordered = view.overrides.values().any(|order| order.service == *id)
                 || status.guidance.placement.is_some()
                 || is_due && !data.runs.is_empty();
-            let hidden = self.hidden_dead(id);
+            // The failure of a standby can change the last resort of IPv4, which a gate may hold.
+            let is_held =
+                status.blocked.is_some() && status.selection.is_all_down_in(AddressFamily::Ipv4);
+            let hidden = self.hidden_dead(id).filter(|_| !is_held);
             prop_assert_eq!(hidden, None, "down, not told, and let in at entry {}", index);
             if status.blocked.is_none() && !ordered {
                 prop_assert!(makes_sense(status), "at entry {}: {:?}", index, status);

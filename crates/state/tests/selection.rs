@@ -5,6 +5,7 @@
 //! `docs/development/adr/0006-who-is-heard-decides.md` those of moves.
 
 mod families;
+mod family_holds;
 
 use std::collections::BTreeMap;
 use std::iter::repeat_n;

@@ -134,6 +134,11 @@ impl<'a> Pipeline<'a> {
         if self.has_no_verdicts() && has_min_up_endpoints(pool, is_usable) {
             return Some(PoolHealthClass::Unchecked);
         }
+        // The standby of an address family keeps its failed endpoints while their removal is held.
+        let serves_family = memory.family_pool.is_some_and(|it| it.name == pool.name);
+        if serves_family && has_min_up_endpoints(pool, is_usable) {
+            return None;
+        }
         pool.endpoints
             .iter()
             .filter(|endpoint| self.is_alive(endpoint, memory))

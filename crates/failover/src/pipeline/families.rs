@@ -19,6 +19,7 @@ use super::shape::{Member, members};
 use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, FamilyAnswer, Selection, Served};
 use crate::intent::Precedence;
+use crate::quorum::Verdict;
 use crate::selection::{Admission, Families, serve};
 
 impl<'a> Pipeline<'a> {
@@ -134,11 +135,11 @@ impl<'a> Pipeline<'a> {
         may_move: bool,
     ) -> Option<&'a Pool> {
         memory.home?;
-        // A failed endpoint that was only the last resort gives its pool no claim.
+        // An endpoint that was only the last resort gives its pool no claim until it is readmitted.
         let was_all_down = self.inputs.previous.answer.is_all_down_in(family);
         let answered = self
             .previously_served_endpoints(family)
-            .filter(|it| !(was_all_down && self.has_failed(&it.endpoint)))
+            .filter(|it| !(was_all_down && self.is_failed_or_removed(it, memory)))
             .filter_map(|it| self.pool(Some(&it.pool)));
         let mut present = memory.family_pool.into_iter().chain(answered);
         present.find(|pool| self.can_serve_family(pool, family, memory)).or_else(|| {
@@ -199,8 +200,7 @@ impl<'a> Pipeline<'a> {
         let previous = self.inputs.previous.answer;
         main.basis == Basis::AllDown
             && main.active == previous.active
-            && (previous.separate(Ipv4).is_some_and(|answer| answer.pool.is_some())
-                || self.ipv4_pool_before_outage().is_some())
+            && (previous.separate(Ipv4).is_some() || previous.basis == Basis::AllDown)
             && memory
                 .serving
                 .is_some_and(|pool| self.endpoints_in_family(pool, Ipv6).next().is_some())
@@ -252,7 +252,7 @@ impl<'a> Pipeline<'a> {
         let is_serving = |pool: &Pool| main.active.as_ref().is_none_or(|it| *it == pool.name);
         // An override may move clients where a failure may not.
         let is_drained =
-            |it: &Served| self.is_excluded(&it.endpoint) && !self.has_failed(&it.endpoint);
+            |it: &Served| self.is_excluded(&it.endpoint) && !self.is_failed_or_removed(it, memory);
         let confined: Vec<Member<'a>> = self
             .all_endpoints_in_family(Ipv4)
             .filter(|(pool, endpoint)| is_serving(pool) || self.was_served(endpoint))
@@ -279,7 +279,12 @@ impl<'a> Pipeline<'a> {
             let mut answer = self.all_down_answer(memory.serving);
             answer.served.retain(|served| self.has_family(&served.address, Ipv4));
             if answer.refused || !answer.served.is_empty() {
-                return (answer.served, Basis::AllDown);
+                // The policy can choose a drained endpoint that is up.
+                let names = answer.served_endpoint_names();
+                let members = self.all_endpoints_in_family(Ipv4);
+                let chosen = Vec::from_iter(members.filter(|(_, it)| names.contains(&it.name)));
+                let working = self.ipv4_fallback_endpoints(&chosen, memory);
+                return working.unwrap_or((answer.served, Basis::AllDown));
             }
         }
         (self.least_excluded_endpoints(reachable), Basis::AllDown)
@@ -321,6 +326,13 @@ impl<'a> Pipeline<'a> {
         !memory.is_removed(endpoint)
             && !self.is_usable(endpoint, memory)
             && !self.is_forced_down(&endpoint.name)
+    }
+
+    /// Returns `true` if an endpoint has failed, or its recovery has not passed the gates yet.
+    fn is_failed_or_removed(&self, served: &Served, memory: &RoutingMemory<'a>) -> bool {
+        let is_removed = memory.admission.get(&served.endpoint) == Some(&Admission::Out);
+        let is_forced_up = self.forced.get(&served.endpoint) == Some(&Verdict::Up);
+        self.has_failed(&served.endpoint) || is_removed && !is_forced_up
     }
 
     /// Returns `true` if an address is of a family; never for a service that has only one.

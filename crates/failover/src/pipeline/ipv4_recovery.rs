@@ -1,14 +1,15 @@
 //! Returns IPv4 to the standby that served it until all its endpoints failed.
 //!
-//! A service keeps its serving pool through a total outage, so a recovery there needs no approval.
-//! IPv4 has no pool during its outage, so the last good answer says where it was.
+//! A service keeps its home pool through a total outage, so a recovery there needs no approval.
+//! IPv4 has no pool during its outage, so its home is derived from the earlier answers.
 
-use holdfast_types::spec::AddressFamily::Ipv4;
+use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::Pool;
 
 use super::gates::ChangeMotive;
 use super::{DraftDecision, Pipeline, PreviousDecision};
 use crate::decision::{Basis, Selection};
+use crate::quorum::Verdict;
 use crate::selection::Admission;
 
 fn has_ipv4_outage(answer: &Selection) -> bool {
@@ -16,39 +17,60 @@ fn has_ipv4_outage(answer: &Selection) -> bool {
 }
 
 impl<'a> Pipeline<'a> {
-    /// Ends an outage of IPv4 in its former pool, if the gates hold every other way to end it.
+    /// Ends an outage of IPv4 in its home, if the gates hold every other way to end it.
     pub(super) fn restore_ipv4(&self, draft: &mut DraftDecision<'a>) {
-        if draft.blocked.is_none() || !has_ipv4_outage(&draft.answer) {
-            return;
-        }
-        let Some(pool) = self.ipv4_pool_before_outage() else { return };
-        let mut next = draft.memory.clone();
-        for (_, endpoint) in self.endpoints_in_family(pool, Ipv4) {
-            if self.awaits_admission(endpoint, &next) {
-                next.set_admission(&endpoint.name, Admission::In);
+        for pool in &self.pools {
+            if draft.blocked.is_none() || !has_ipv4_outage(&draft.answer) {
+                return;
+            }
+            if !self.is_ipv4_home(pool, &draft.answer)
+                || self.all_down_policy_serves_ipv6(&draft.answer)
+            {
+                continue;
+            }
+            let mut next = draft.memory.clone();
+            for (_, endpoint) in self.endpoints_in_family(pool, Ipv4) {
+                if self.awaits_admission(endpoint, &next) {
+                    next.set_admission(&endpoint.name, Admission::In);
+                }
+            }
+            if self.can_serve_family(pool, Ipv4, &next) {
+                next.family_pool = Some(pool);
+                self.propose(draft, next, ChangeMotive::EndOfOutage);
             }
         }
-        if self.can_serve_family(pool, Ipv4, &next) {
-            next.family_pool = Some(pool);
-            self.propose(draft, next, ChangeMotive::EndOfOutage);
-        }
     }
 
-    /// Returns `true` if a change ends an outage of IPv4 in its former pool, and moves nothing else.
+    /// Returns `true` if a change ends an outage of IPv4 in its home, and moves nothing else.
     pub(super) fn is_ipv4_restored(&self, from: &Selection, to: &Selection) -> bool {
-        let destination = to.separate(Ipv4).and_then(|answer| answer.pool.as_ref());
+        let destination = self.pool(to.separate(Ipv4).and_then(|answer| answer.pool.as_ref()));
         from.active == to.active
             && has_ipv4_outage(from)
-            && self.ipv4_pool_before_outage().is_some_and(|pool| Some(&pool.name) == destination)
+            && destination.is_some_and(|pool| self.is_ipv4_home(pool, from))
     }
 
-    /// Returns the pool that answered IPv4 separately before its present outage.
-    pub(super) fn ipv4_pool_before_outage(&self) -> Option<&'a Pool> {
+    /// Returns `true` if IPv4 was last answered from this pool, or has no other pool.
+    fn is_ipv4_home(&self, pool: &Pool, present: &Selection) -> bool {
         let PreviousDecision { answer, last_good, .. } = self.inputs.previous;
-        let last_good = last_good.filter(|it| {
-            has_ipv4_outage(answer) && it.active == answer.active && it.separate(Ipv4).is_some()
-        })?;
-        let served = last_good.served_to(Ipv4, self.inputs.families.hosts).next()?;
-        self.pool(Some(&served.pool))
+        let last_good =
+            last_good.filter(|it| has_ipv4_outage(answer) && it.active == answer.active);
+        let has_answered = |selection: &Selection| {
+            let mut served = selection.served_to(Ipv4, self.inputs.families.hosts).peekable();
+            selection.separate(Ipv4).is_some()
+                && served.peek().is_some()
+                && served.all(|it| it.pool == pool.name)
+        };
+        let mut elsewhere = self.inputs.spec.endpoints().filter(|(it, _)| it.name != pool.name);
+        has_answered(present)
+            || has_answered(answer)
+            || last_good.is_some_and(has_answered)
+            || self.is_dual_stack && !elsewhere.any(|(_, it)| self.has_family(&it.address, Ipv4))
+    }
+
+    /// Returns `true` if answering IPv4 alone would withdraw a working IPv6 address.
+    fn all_down_policy_serves_ipv6(&self, answer: &Selection) -> bool {
+        let mut served = answer.served_to(Ipv6, self.inputs.families.hosts);
+        answer.basis == Basis::AllDown
+            && served.any(|it| self.health(&it.endpoint).known() == Verdict::Up)
     }
 }

@@ -19,8 +19,21 @@ impl<'a> Pipeline<'a> {
     /// Returns the answer that overrides and edits give, before any new verdict changes it.
     pub(super) fn follow_overrides_and_edits(&self) -> DraftDecision<'a> {
         let previous = self.inputs.previous.answer;
-        let mut memory =
-            self.without_down_endpoints_outside_answer(&self.carry_over_routing_memory(), previous);
+        let carried = self.carry_over_routing_memory();
+        let draft = self.fit(self.without_down_endpoints_outside_answer(&carried, previous));
+        if draft.is_overridden && self.has_failures && !self.inputs.is_edited {
+            // The failure of a standby can change a last resort, and that has to pass the gates.
+            let held = self.fit(carried);
+            if !held.is_overridden {
+                return held;
+            }
+        }
+        draft
+    }
+
+    /// Applies the overrides and any edit to a memory.
+    fn fit(&self, mut memory: RoutingMemory<'a>) -> DraftDecision<'a> {
+        let previous = self.inputs.previous.answer;
         memory.stays_below_min_up =
             self.was_below_min_up() && !self.is_redirected_by_overrides(&memory);
         if self.inputs.spec.policy == Policy::Failover {

@@ -471,7 +471,11 @@ fn what_is_blocked(view: &View, key: &AlertKey, service: &str) -> String {
     }
     let why = id.as_ref().and_then(|id| why_blocked(view, id));
     let why = why.map(|why| format!(", because {why}")).unwrap_or_default();
-    if let Some(status) = id.and_then(|id| view.services.get(&id))
+    let status = id.and_then(|id| view.services.get(&id));
+    if status.is_some_and(|status| status.selection.refused) {
+        return format!("clients of {service} get SERVFAIL{why}");
+    }
+    if let Some(status) = status
         && let Some(failing) = status.failing_family()
         && let Some(other) = AddressFamily::ALL.into_iter().find(|family| *family != failing)
     {
