@@ -114,7 +114,11 @@ pub(super) fn describe(
         },
         pb::Cause::Failed => {
             let failed = if left.is_empty() { withdrawn(record, earlier) } else { left };
-            failures(&failed, earlier).unwrap_or_else(|| "an endpoint failed".to_owned())
+            let unnamed = match change.before.as_ref().is_some_and(has_failed_family) {
+                true => "clients left the endpoints that were down",
+                false => "an endpoint failed",
+            };
+            failures(&failed, earlier).unwrap_or_else(|| unnamed.to_owned())
         }
         _ => {
             let entry = earlier.iter().filter(|one| one.index == record.index);
