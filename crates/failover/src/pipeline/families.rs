@@ -170,7 +170,11 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Returns the best pool for a family: by its verdicts, then by `min_up`, then by rank.
-    fn best_for(&self, family: AddressFamily, memory: &RoutingMemory<'a>) -> Option<&'a Pool> {
+    pub(super) fn best_for(
+        &self,
+        family: AddressFamily,
+        memory: &RoutingMemory<'a>,
+    ) -> Option<&'a Pool> {
         let can_serve = |it: &Endpoint| self.is_usable(it, memory) && !self.has_failed(&it.name);
         self.standbys()
             .filter(|pool| {
@@ -262,7 +266,13 @@ impl<'a> Pipeline<'a> {
             || !confined.is_empty() && self.are_all_forced_down(&confined);
         let reachable =
             if may_move { self.all_endpoints_in_family(Ipv4).collect() } else { confined };
-        if let Some(answer) = self.ipv4_fallback_endpoints(&reachable, memory) {
+        let previous = self.inputs.previous.answer;
+        let in_home = || {
+            let members = self.all_endpoints_in_family(Ipv4);
+            let members = members.filter(|(pool, _)| self.is_ipv4_home(pool, previous));
+            self.ipv4_fallback_endpoints(&Vec::from_iter(members), memory)
+        };
+        if let Some(answer) = self.ipv4_fallback_endpoints(&reachable, memory).or_else(in_home) {
             return answer;
         }
         // The all-down policy must not make a move that a gate holds.

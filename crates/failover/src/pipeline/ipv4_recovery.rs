@@ -7,6 +7,7 @@ use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::Pool;
 
 use super::gates::ChangeMotive;
+use super::shape::Member;
 use super::{DraftDecision, Pipeline, PreviousDecision};
 use crate::decision::{Basis, Selection};
 use crate::quorum::Verdict;
@@ -16,11 +17,16 @@ fn has_ipv4_outage(answer: &Selection) -> bool {
     answer.basis == Basis::AllDown || answer.is_all_down_in(Ipv4)
 }
 
+/// Returns `true` if IPv4 has an outage, or only endpoints that are drained or unchecked.
+fn is_ipv4_last_resort(answer: &Selection) -> bool {
+    has_ipv4_outage(answer) || answer.separate(Ipv4).is_some_and(|it| it.pool.is_none())
+}
+
 impl<'a> Pipeline<'a> {
-    /// Ends an outage of IPv4 in its home, if the gates hold every other way to end it.
+    /// Returns IPv4 from a last resort to its home, if the gates hold every other change.
     pub(super) fn restore_ipv4(&self, draft: &mut DraftDecision<'a>) {
         for pool in &self.pools {
-            if draft.blocked.is_none() || !has_ipv4_outage(&draft.answer) {
+            if draft.blocked.is_none() || !is_ipv4_last_resort(&draft.answer) {
                 return;
             }
             if !self.is_ipv4_home(pool, &draft.answer)
@@ -34,23 +40,32 @@ impl<'a> Pipeline<'a> {
                     next.set_admission(&endpoint.name, Admission::In);
                 }
             }
-            if self.can_serve_family(pool, Ipv4, &next) {
-                next.family_pool = Some(pool);
-                self.propose(draft, next, ChangeMotive::EndOfOutage);
-            }
+            let home = Some(*pool).filter(|pool| self.can_serve_family(pool, Ipv4, &next));
+            next.family_pool = home.or_else(|| self.best_for(Ipv4, &next));
+            self.propose(draft, next, ChangeMotive::EndOfOutage);
         }
     }
 
-    /// Returns `true` if a change ends an outage of IPv4 in its home, and moves nothing else.
+    /// Returns `true` if a change takes IPv4 from a last resort to its home, and moves no more.
+    ///
+    /// While its home is drained but up, any standby will do, as when the drain began.
     pub(super) fn is_ipv4_restored(&self, from: &Selection, to: &Selection) -> bool {
         let destination = self.pool(to.separate(Ipv4).and_then(|answer| answer.pool.as_ref()));
+        let is_drained_but_up = |(_, endpoint): Member<'_>| {
+            self.avoided.contains_key(&endpoint.name)
+                && self.health(&endpoint.name).known() == Verdict::Up
+        };
+        let is_diverted = || {
+            let homes = self.pools.iter().filter(|pool| self.is_ipv4_home(pool, from));
+            homes.flat_map(|pool| self.endpoints_in_family(pool, Ipv4)).any(is_drained_but_up)
+        };
         from.active == to.active
-            && has_ipv4_outage(from)
-            && destination.is_some_and(|pool| self.is_ipv4_home(pool, from))
+            && is_ipv4_last_resort(from)
+            && destination.is_some_and(|pool| self.is_ipv4_home(pool, from) || is_diverted())
     }
 
-    /// Returns `true` if IPv4 was last answered from this pool, or has no other pool.
-    fn is_ipv4_home(&self, pool: &Pool, present: &Selection) -> bool {
+    /// Returns `true` for the serving pool, one that last answered IPv4, and the only one with IPv4.
+    pub(super) fn is_ipv4_home(&self, pool: &Pool, present: &Selection) -> bool {
         let PreviousDecision { answer, last_good, .. } = self.inputs.previous;
         let last_good =
             last_good.filter(|it| has_ipv4_outage(answer) && it.active == answer.active);
@@ -61,7 +76,8 @@ impl<'a> Pipeline<'a> {
                 && served.all(|it| it.pool == pool.name)
         };
         let mut elsewhere = self.inputs.spec.endpoints().filter(|(it, _)| it.name != pool.name);
-        has_answered(present)
+        present.active.as_ref() == Some(&pool.name)
+            || has_answered(present)
             || has_answered(answer)
             || last_good.is_some_and(has_answered)
             || self.is_dual_stack && !elsewhere.any(|(_, it)| self.has_family(&it.address, Ipv4))

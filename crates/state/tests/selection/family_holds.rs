@@ -139,9 +139,7 @@ impl Explorer {
             return Some("deciding again changes no record");
         }
         let keeps_records = after.selection.same_records(&before.selection);
-        // An override may move clients where a failure may not.
-        let may_move = !self.needs_approvals || self.drained.is_some();
-        if condition != Condition::NeedsApproval || may_move {
+        if condition != Condition::NeedsApproval || !self.needs_approvals {
             return (condition == Condition::Paused && !keeps_records)
                 .then_some("a pause holds every record");
         }
@@ -156,9 +154,10 @@ impl Explorer {
         let was_served_from = |pool: &PoolName| {
             before.selection.served_to(Ipv4, &self.hosts).any(|served| served.pool == *pool)
         };
-        if after.selection.active != before.selection.active
-            || choice.is_some_and(|pool| Some(pool) != home && !was_served_from(pool))
-        {
+        let is_move = after.selection.active != before.selection.active
+            || choice.is_some_and(|pool| Some(pool) != home && !was_served_from(pool));
+        // An override may move clients where a failure may not.
+        if is_move && self.drained.is_none() {
             return Some("a move needs an approval");
         }
         let can_home_serve = self.spec.endpoints().any(|(pool, endpoint)| {
@@ -170,7 +169,12 @@ impl Explorer {
             after.selection.served_to(family, &self.hosts).any(|served| is_up(&served.endpoint))
         };
         let is_left_to_policy = after.selection.basis == Basis::AllDown && works(Ipv6);
-        (can_home_serve && !works(Ipv4) && !is_left_to_policy)
+        // A drained endpoint does not stand in while the failover of the whole service waits.
+        let is_active_pool_up = self.spec.endpoints().any(|(pool, it)| {
+            Some(&pool.name) == active && is_up(&it.name) && !health[&it.name].drained
+        });
+        let may_wait = is_left_to_policy || self.drained.is_some() && !is_active_pool_up;
+        (can_home_serve && !works(Ipv4) && !may_wait)
             .then_some("IPv4 is answered while the pool that it was on can serve it")
     }
 
