@@ -178,6 +178,20 @@ impl Explorer {
             .then_some("IPv4 is answered while the pool that it was on can serve it")
     }
 
+    /// Decides under each condition, checks the rules, and returns the results.
+    fn check_decisions(&self, before: &Memory, health: &Health) -> [Memory; 3] {
+        [Condition::Paused, Condition::NeedsApproval, Condition::Approved].map(|condition| {
+            let after = self.decide(before, health, condition);
+            assert_eq!(
+                self.broken_rule([before, &after], health, condition),
+                None,
+                "{:?}, {condition:?}, {health:?}\nfrom {before:?}\nto {after:?}",
+                self.spec.failover.all_down
+            );
+            after
+        })
+    }
+
     /// Tries every health under every condition, in each state that this reaches.
     fn check_every_state(&self) {
         let endpoints = self.spec.endpoints().count();
@@ -186,19 +200,10 @@ impl Explorer {
         let mut visited = 0;
         while let Some(before) = states.get(visited).cloned() {
             visited += 1;
-            for health in &healths {
-                for condition in [Condition::Paused, Condition::NeedsApproval, Condition::Approved]
-                {
-                    let after = self.decide(&before, health, condition);
-                    let broken = self.broken_rule([&before, &after], health, condition);
-                    assert_eq!(
-                        broken, None,
-                        "{:?}, {condition:?}, {health:?}\nfrom {before:?}\nto {after:?}",
-                        self.spec.failover.all_down
-                    );
-                    if !states.contains(&after) {
-                        states.push(after);
-                    }
+            let afters = healths.iter().flat_map(|health| self.check_decisions(&before, health));
+            for after in afters {
+                if !states.contains(&after) {
+                    states.push(after);
                 }
             }
         }
