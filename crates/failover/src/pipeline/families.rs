@@ -268,8 +268,8 @@ impl<'a> Pipeline<'a> {
             if may_move { self.all_endpoints_in_family(Ipv4).collect() } else { confined };
         let previous = self.inputs.previous.answer;
         let in_home = || {
-            let members = self.all_endpoints_in_family(Ipv4);
-            let members = members.filter(|(pool, _)| self.is_ipv4_home(pool, previous));
+            let homes = self.pools.iter().filter(|pool| self.is_ipv4_home(pool, previous));
+            let members = homes.flat_map(|pool| self.endpoints_in_family(pool, Ipv4));
             self.ipv4_fallback_endpoints(&Vec::from_iter(members), memory)
         };
         if let Some(answer) = self.ipv4_fallback_endpoints(&reachable, memory).or_else(in_home) {

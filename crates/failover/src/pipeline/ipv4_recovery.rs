@@ -25,6 +25,9 @@ fn is_ipv4_last_resort(answer: &Selection) -> bool {
 impl<'a> Pipeline<'a> {
     /// Returns IPv4 from a last resort to its home, if the gates hold every other change.
     pub(super) fn restore_ipv4(&self, draft: &mut DraftDecision<'a>) {
+        if !self.is_dual_stack {
+            return;
+        }
         for pool in &self.pools {
             if draft.blocked.is_none() || !is_ipv4_last_resort(&draft.answer) {
                 return;

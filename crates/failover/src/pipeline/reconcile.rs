@@ -20,8 +20,10 @@ impl<'a> Pipeline<'a> {
     pub(super) fn follow_overrides_and_edits(&self) -> DraftDecision<'a> {
         let previous = self.inputs.previous.answer;
         let carried = self.carry_over_routing_memory();
-        let draft = self.fit(self.without_down_endpoints_outside_answer(&carried, previous));
-        if draft.is_overridden && self.has_failures && !self.inputs.is_edited {
+        let updated = self.without_down_endpoints_outside_answer(&carried, previous);
+        let has_new_failures = self.has_failures && updated != carried;
+        let draft = self.fit(updated);
+        if draft.is_overridden && has_new_failures && !self.inputs.is_edited {
             // The failure of a standby can change a last resort, and that has to pass the gates.
             let held = self.fit(carried);
             if !held.is_overridden {
