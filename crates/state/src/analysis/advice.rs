@@ -269,8 +269,7 @@ fn deliveries_for_alert<'a>(view: &'a View, key: &AlertKey) -> Vec<DeliverySumma
 
 /// Returns a provider that answers with no working endpoint, although one is up.
 fn delivery_causing_outage<'a>(view: &'a View, key: &AlertKey) -> Option<DeliverySummary<'a>> {
-    let status = view.services.get(&key.service()?)?;
-    status.endpoints.iter().find(|endpoint| endpoint.verdict == Verdict::Up)?;
+    view.services.get(&key.service()?).filter(|status| has_healthy_endpoint(status))?;
     deliveries_for_alert(view, key).into_iter().find(|it| it.outage() == Outage::Major)
 }
 
@@ -395,6 +394,10 @@ fn what_is_down(view: &View, key: &AlertKey, service: &str) -> String {
     format!("{service} is down{impact}{why}{diagnosis}")
 }
 
+fn has_healthy_endpoint(status: &ServiceStatus) -> bool {
+    status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up)
+}
+
 /// Says how much of a service is down. Once the alert has resolved, the view no longer shows that.
 fn describe_outage_extent(view: &View, key: &AlertKey) -> String {
     let is_firing = view.alerts.get(key).is_some_and(|alert| alert.is_firing());
@@ -402,7 +405,7 @@ fn describe_outage_extent(view: &View, key: &AlertKey) -> String {
     else {
         return String::new();
     };
-    if status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up) {
+    if has_healthy_endpoint(status) {
         return ": DNS serves no healthy endpoint".into();
     }
     format!(": 0 of {} endpoints healthy", status.endpoints.len())
@@ -415,7 +418,7 @@ fn is_held(view: &View, id: &ServiceId) -> bool {
     let Some(status) = view.services.get(id) else { return false };
     let Some(blocked) = &status.blocked else { return false };
     let could_help = if blocked.wanted.basis == Basis::AllDown {
-        status.endpoints.iter().any(|endpoint| endpoint.verdict == Verdict::Up)
+        has_healthy_endpoint(status)
     } else {
         !blocked.wanted.is_all_down_in(AddressFamily::Ipv4) || status.is_any_up(AddressFamily::Ipv4)
     };
