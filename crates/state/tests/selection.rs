@@ -313,20 +313,10 @@ impl<'a, const N: usize> Case<'a, N> {
 
     /// The pin and the pause; the other overrides are part of the endpoints' health.
     fn overrides(&self) -> Vec<Intent> {
-        let record = |effect, selector| Intent {
-            owner: IntentOwner::Override(OverrideId(1)),
-            selector,
-            effect,
-            start: NOW,
-            expiry: Some(NOW + HOUR),
-            actor: String::new(),
-            reason: String::new(),
-            obstacle: None,
-        };
         let pin = (self.order == Order::PinUs)
-            .then(|| record(IntentEffect::Pin, IntentSelector::pool(&self.world.us)));
+            .then(|| override_record(IntentEffect::Pin, IntentSelector::pool(&self.world.us)));
         let pause = (self.brake == Brake::Paused)
-            .then(|| record(IntentEffect::HoldAll, IntentSelector::Service));
+            .then(|| override_record(IntentEffect::HoldAll, IntentSelector::Service));
         pin.into_iter().chain(pause).collect()
     }
 
@@ -392,6 +382,20 @@ impl Fate<'_> {
 
     fn is_in(&self, pool: &str) -> bool {
         self.name.starts_with('e') == (pool == "eu")
+    }
+}
+
+/// Returns an override that is in force for another hour.
+fn override_record(effect: IntentEffect, selector: IntentSelector) -> Intent {
+    Intent {
+        owner: IntentOwner::Override(OverrideId(1)),
+        selector,
+        effect,
+        start: NOW,
+        expiry: Some(NOW + HOUR),
+        actor: String::new(),
+        reason: String::new(),
+        obstacle: None,
     }
 }
 

@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use holdfast_failover::decision::{Basis, BlockReason, EndpointHealth, Selection};
 use holdfast_failover::host_names::Hosts;
-use holdfast_failover::intent::{Intent, IntentEffect, IntentOwner, IntentSelector};
+use holdfast_failover::intent::{IntentEffect, IntentSelector};
 use holdfast_failover::pipeline::{AutomationLimits, Inputs, PreviousDecision, decide};
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Automatic, Families};
 use holdfast_types::spec::AddressFamily::{Ipv4, Ipv6};
 use holdfast_types::spec::{Address, AddressFamily, AllDown, Endpoint, Mode, Pool, Service};
-use holdfast_types::{EndpointName, OverrideId, PoolName};
+use holdfast_types::{EndpointName, PoolName};
 
-use super::{DAYS_AGO, HOUR, NOW, pool, service};
+use super::{DAYS_AGO, NOW, override_record, pool, service};
 
 type Health = BTreeMap<EndpointName, EndpointHealth>;
 
@@ -80,16 +80,7 @@ impl Explorer {
     }
 
     fn decide(&self, before: &Memory, health: &Health, condition: Condition) -> Memory {
-        let pause = Intent {
-            owner: IntentOwner::Override(OverrideId(1)),
-            selector: IntentSelector::Service,
-            effect: IntentEffect::HoldAll,
-            start: NOW,
-            expiry: Some(NOW + HOUR),
-            actor: String::new(),
-            reason: String::new(),
-            obstacle: None,
-        };
+        let pause = override_record(IntentEffect::HoldAll, IntentSelector::Service);
         let overrides = Vec::from_iter((condition == Condition::Paused).then_some(pause));
         let is_held = self.needs_approvals && condition != Condition::Approved;
         let decision = decide(&Inputs {
