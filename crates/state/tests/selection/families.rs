@@ -6,6 +6,7 @@ use holdfast_failover::answers::RecordSet;
 use holdfast_failover::decision::{Basis, Selection};
 use holdfast_failover::host_names::ResolvedHost;
 use holdfast_failover::quorum::Verdict;
+use holdfast_failover::selection::Admission;
 use holdfast_failover::service_sets::SetBuilder;
 use holdfast_failover::steer::Latencies;
 use holdfast_types::spec::{Address, AddressFamily, ServiceBinding, SvcParams};
@@ -42,6 +43,20 @@ fn record_sets<const N: usize>(world: &World<N>, selection: &Selection) -> Vec<R
     builder.sets(&selection.served)
 }
 
+/// Returns `true` if the standby serves only because a new endpoint at home has no verdict yet.
+///
+/// Readmitting its neighbour is then a failback of the whole service, which a cooldown holds.
+fn is_diverted_until_first_verdict<const N: usize>(course: &Course<'_, N>) -> bool {
+    let memory = &course.decision.automatic;
+    let is_new = |name: &str| {
+        memory.admission.iter().any(|(it, state)| it.as_str() == name && *state == Admission::New)
+    };
+    memory.active.as_ref().is_some_and(|home| home.as_str() == "eu")
+        && active(&course.decision.selection) == "us"
+        && course
+            .any(|one| one.is_in("eu") && is_new(one.name) && one.verdict() == Verdict::Unknown)
+}
+
 fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule; 10] {
     let (world, order, brake) = (course.case.world, course.case.order, course.case.brake);
     let (now, before) = (&course.decision.selection, &course.before.selection);
@@ -65,7 +80,13 @@ fn rules<const N: usize>(course: &Course<'_, N>, family: AddressFamily) -> [Rule
         || course.any(|one| one.is_in("eu") && has(one));
     let uses = |pool| course.any(|one| gets(now, one) && one.is_in(pool));
     // A flapping endpoint waits for its hold-down.
-    let is_free = matches!(brake, Brake::None | Brake::Cooldown);
+    let is_free = match brake {
+        Brake::None => true,
+        Brake::Cooldown => {
+            family == AddressFamily::Ipv4 || !is_diverted_until_first_verdict(course)
+        }
+        _ => false,
+    };
     let was_on_standby = course.had_answer()
         && before.separate(family).is_some_and(|it| it.pool.is_some())
         && active(before) == "eu"
@@ -194,4 +215,10 @@ fn pools_with_different_families_fail_over() {
 #[ignore = "slow; .ci/long runs it"]
 fn two_dual_stack_pools_fail_over() {
     hold_rules(["e1:4", "e2:6", "u1:4", "u2:6"], 2);
+}
+
+#[test]
+#[ignore = "slow; .ci/long runs it"]
+fn a_host_name_beside_an_ipv6_address_fails_over() {
+    hold_rules(["e1:6", "e2:h", "u1:4"], 3);
 }
