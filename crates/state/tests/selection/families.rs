@@ -45,13 +45,18 @@ fn record_sets<const N: usize>(world: &World<N>, selection: &Selection) -> Vec<R
 
 /// Returns `true` if the standby serves only because a new endpoint at home has no verdict yet.
 ///
-/// Readmitting its neighbour is then a failback of the whole service, which a cooldown holds.
+/// Readmitting a host name beside it, which has both families, is then a failback of the whole
+/// service, and a cooldown holds that.
 fn is_diverted_until_first_verdict<const N: usize>(course: &Course<'_, N>) -> bool {
     let memory = &course.decision.automatic;
     let is_new = |name: &str| {
         memory.admission.iter().any(|(it, state)| it.as_str() == name && *state == Admission::New)
     };
-    memory.active.as_ref().is_some_and(|home| home.as_str() == "eu")
+    let has_host_name = course.case.world.enforcing.endpoints().any(|(pool, endpoint)| {
+        pool.name.as_str() == "eu" && matches!(endpoint.address, Address::Name(_))
+    });
+    has_host_name
+        && memory.active.as_ref().is_some_and(|home| home.as_str() == "eu")
         && active(&course.decision.selection) == "us"
         && course
             .any(|one| one.is_in("eu") && is_new(one.name) && one.verdict() == Verdict::Unknown)
