@@ -1,7 +1,7 @@
 //! `explain` and `check run --from`, against an agent and small servers on loopback.
 
 use std::io::{Read as _, Write as _};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use std::time::Duration;
 use holdfast_types::Timestamp;
 
 use crate::regions::{ends, json, until};
-use crate::sandbox::{Agent, Sandbox, free};
+use crate::sandbox::{Agent, Sandbox, free, listen};
 
 const SITE: &str = r#"
 apiVersion: holdfast/v1
@@ -57,8 +57,9 @@ const SECRET: &str = "opensesame";
 
 /// Serves HTTP with a status that can be changed. The body is the request.
 pub(crate) fn server() -> (SocketAddr, Arc<AtomicU16>) {
-    let (address, status) = (free(), Arc::new(AtomicU16::new(200)));
-    let (listener, current) = (TcpListener::bind(address).expect("it is free"), status.clone());
+    let (listener, address) = listen();
+    let status = Arc::new(AtomicU16::new(200));
+    let current = status.clone();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let mut request = [0; 2048];
@@ -262,9 +263,8 @@ fn an_agent_probes_on_request_without_revealing_secrets_or_changing_health() {
 fn a_check_that_the_probe_policy_denies_is_explained_and_not_run() {
     let sandbox = &Sandbox::prepared();
     let _agent = sandbox.start();
-    let listener = TcpListener::bind(free()).expect("it is free");
+    let (listener, address) = listen();
     listener.set_nonblocking(true).expect("it can be set");
-    let address = listener.local_addr().expect("it is bound");
     apply_small(sandbox, "cart", address, "{ name: tcp, type: tcp, interval: 1s, timeout: 900ms }");
     until(sandbox, "explain cart", "cannot probe (denied)");
     assert_has(&ends(sandbox, "explain cart", 0), &["cart is UNKNOWN", "note:", "[probe]"]);

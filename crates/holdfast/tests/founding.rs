@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use holdfast_testkit::process::KillOnDrop;
 
-use crate::sandbox::{Agent, Sandbox, free};
+use crate::sandbox::{Agent, Sandbox, free, listen};
 
 const RESTORE: &str = "init --restore saved --keys ns1/keep-offline";
 
@@ -341,8 +341,7 @@ fn a_notification_links_to_a_runbook_that_either_agent_of_a_host_serves() {
     let first = ns1.start();
     assert!(ns1.configure("init").status.success());
 
-    let address = free();
-    let receiver = TcpListener::bind(address).expect("a free port");
+    let (receiver, address) = listen();
     receiver.set_nonblocking(true).expect("a socket");
     let manifests = ALERTING.replace("{receiver}", &address.to_string());
     fs::write(sandbox.dir.path().join("alerting.yaml"), manifests).expect("writable");

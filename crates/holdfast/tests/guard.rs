@@ -67,10 +67,7 @@ impl Stage {
         for (file, text) in [("job.yaml", manifest.as_str()), ("program.sh", PROGRAM)] {
             std::fs::write(sandbox.dir.path().join(file), text).expect("it can be written");
         }
-        // Exclusive services wait for the newest rules.
-        until("the service", || {
-            sandbox.run("apply -f all.yaml job.yaml").status.success().then_some(())
-        });
+        sandbox.printed("apply -f all.yaml job.yaml", "table");
         Self { sandbox, service, agent }
     }
 

@@ -62,7 +62,9 @@ impl Meter {
             anyhow::ensure!(leads, "{}", agent.said());
             Ok(listener.accept()?.0)
         });
-        Self { agent, socket: connected.expect("the agent starts") }
+        let socket = connected.expect("the agent starts");
+        sandbox.await_newest_version();
+        Self { agent, socket }
     }
 
     /// Returns the agent's cost for each of the operations that `work` causes, rounded down.

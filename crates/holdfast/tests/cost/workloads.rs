@@ -1,7 +1,7 @@
 //! The measured operations. Each function prepares the agent, and returns a closure that takes one sample.
 
 use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{SocketAddr, TcpListener, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::sync::mpsc::{self, Receiver};
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::TIMEOUT;
 use super::meter::{Cost, Meter};
-use crate::sandbox::Sandbox;
+use crate::sandbox::{Sandbox, listen};
 
 /// The time for the work that follows a response: audit, DNS and the last-known-good file.
 const SETTLE: Duration = Duration::from_millis(200);
@@ -113,8 +113,7 @@ pub(super) fn probes(sandbox: &Sandbox) -> impl FnMut(&Meter) -> Cost {
 
 /// Returns the address of a healthy endpoint, and a channel with one message for each request.
 fn start_web_server() -> (SocketAddr, Receiver<()>) {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a socket");
-    let address = listener.local_addr().expect("an address");
+    let (listener, address) = listen();
     let (served, requests) = mpsc::channel();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().map_while(Result::ok) {

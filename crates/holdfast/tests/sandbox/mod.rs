@@ -6,7 +6,10 @@ use std::os::unix::net as unix;
 use std::process::{Command, Output, Stdio};
 use std::time::Duration;
 
+use holdfast_testkit::poll;
 use holdfast_testkit::process::KillOnDrop;
+use holdfast_types::stored::LOGIC_VERSION;
+use serde_json::Value;
 use tempfile::TempDir;
 
 /// Attempts until the agent answers, with pauses between them.
@@ -126,9 +129,21 @@ impl Sandbox {
         String::from_utf8(done.stdout).expect("it prints text")
     }
 
-    /// Starts the agent, and waits until it leads.
+    /// Starts the agent, and waits until it leads and runs the newest cluster version, as `init` does.
     pub(crate) fn start(&self) -> Agent {
-        self.start_as("a1", "settings show --timeout 1s")
+        let agent = self.start_as("a1", "settings show --timeout 1s");
+        self.await_newest_version();
+        agent
+    }
+
+    /// A new cluster answers reads a moment before it raises its version.
+    pub(crate) fn await_newest_version(&self) {
+        let raised = poll::until("the newest cluster version", PAUSE * ATTEMPTS, || {
+            let cluster: Value = serde_json::from_str(&self.printed("cluster members", "json"))?;
+            anyhow::ensure!(cluster["logic_version"] == LOGIC_VERSION, "{cluster}");
+            Ok(())
+        });
+        raised.expect("a new cluster raises its version");
     }
 
     /// Starts the agent of this name, and waits until a command works.
@@ -154,9 +169,18 @@ impl Sandbox {
 /// A running agent.
 pub(crate) type Agent = KillOnDrop;
 
+/// Listens on a loopback port that the kernel chooses.
+pub(crate) fn listen() -> (TcpListener, SocketAddr) {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let address = listener.local_addr().expect("it is bound");
+    (listener, address)
+}
+
 /// Reserves a loopback port that is free over TCP and UDP, until this process ends.
 ///
 /// An abstract socket named after the port keeps other tests, in any process, from choosing it.
+/// The port is for another process. Use [`listen`] in this one: a child that another test is
+/// starting can hold a copy of the trial socket for a moment, and an immediate bind would fail.
 pub(crate) fn free() -> SocketAddr {
     let reserve = |port: u16| {
         let name = unix::SocketAddr::from_abstract_name(format!("holdfast-test-{port}")).ok()?;
