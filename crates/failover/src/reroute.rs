@@ -18,11 +18,13 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_types::id::{EndpointName, RegionName};
+use holdfast_types::logic_version::FAMILY_ROUTES;
 use holdfast_types::sparse::Empty;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::decision::{BlockReason, Served};
+use crate::decision::{BlockReason, Selection, Served};
+use crate::host_names::Hosts;
 use crate::region_health::{RegionSight, Sight};
 pub use route::{RouteChoice, Router};
 
@@ -145,4 +147,21 @@ impl Rerouting {
     pub fn spot(&self, region: &RegionName, endpoint: &EndpointName) -> Option<&BlindSpot> {
         self.spots.iter().find(|spot| spot.region == *region && spot.endpoint == *endpoint)
     }
+}
+
+/// Returns `true` if a selection answers an address family separately, and a route does not.
+///
+/// That is so if the route has other endpoints for that family, or only that family's endpoints.
+pub fn replaces_separate_family(
+    route: &[Served],
+    selection: &Selection,
+    hosts: &Hosts,
+    logic_version: u32,
+) -> bool {
+    let Some(separate) = &selection.family else { return false };
+    let mut others =
+        route.iter().filter(|it| !separate.endpoints.contains(&it.endpoint)).peekable();
+    logic_version >= FAMILY_ROUTES
+        && !separate.endpoints.is_empty()
+        && (others.peek().is_none() || others.any(|it| hosts.has(&it.address, separate.family)))
 }

@@ -289,3 +289,5 @@ pub const OFFLINE_SERIALS: u32 = 19;
 pub const MUTING_RECORDS: u32 = 19;
 /// The answer changes when an address family's records do, even if the same endpoints are served.
 pub const FAMILY_RECORDS: u32 = 19;
+/// A rerouted region gets a substitute for each address family that it cannot reach.
+pub const FAMILY_ROUTES: u32 = 19;

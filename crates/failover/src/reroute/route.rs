@@ -4,17 +4,21 @@
 //! the rest of the selection ─▶ the pool of the present route ─▶ another pool, by priority ─▶ no route
 //! ```
 //!
-//! Only the policy `failover` has pools outside its selection.
+//! Only the policy `failover` has pools outside its selection. An address family that the route
+//! then lacks takes the same steps by itself.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::net::IpAddr;
 
 use holdfast_types::id::{EndpointName, PoolName};
-use holdfast_types::spec::{Address, Endpoint, EndpointIndex, Failback, Pool, Service};
+use holdfast_types::spec::{
+    Address, AddressFamily, Endpoint, EndpointIndex, Failback, Pool, Service,
+};
 use holdfast_types::time::Timestamp;
 
 use crate::decision::{Basis, BlockReason, EndpointHealth, Selection, Served};
+use crate::host_names::Hosts;
 use crate::quorum::Verdict;
 use crate::selection::{Admission, Automatic, serve};
 
@@ -25,6 +29,8 @@ pub struct Router<'a> {
     pub spec: &'a Service,
     /// Current selection of the service.
     pub selection: &'a Selection,
+    /// Addresses of the host names; `None` if address families are not routed separately.
+    pub hosts: Option<&'a Hosts>,
     /// State of the automatic selection.
     pub automatic: &'a Automatic,
     /// Health of each endpoint, as selection sees it.
@@ -95,37 +101,84 @@ impl Router<'_> {
 
     /// Returns the route that the blind spots ask for, as far as the region may change its pool.
     fn wanted(&self) -> RouteChoice {
+        let routed: BTreeSet<_> = self.former.iter().map(|one| &one.endpoint).collect();
+        let mut choice = self.route_for_all_families(&routed);
+        if let Some(hosts) = self.hosts {
+            for family in AddressFamily::ALL {
+                self.add_missing_family(&mut choice, family, hosts, &routed);
+            }
+        }
+        choice
+    }
+
+    /// Returns the rest of the selection, or another pool if too little is left.
+    fn route_for_all_families(&self, routed: &BTreeSet<&EndpointName>) -> RouteChoice {
         let served = &self.selection.served;
         let mut rest: Vec<Served> =
             served.iter().filter(|one| !self.is_blind(&one.endpoint)).cloned().collect();
         if rest.len() == served.len() {
             return RouteChoice::default();
         }
-        let routed: BTreeSet<_> = self.former.iter().map(|one| &one.endpoint).collect();
-        if !self.is_trusted(&rest, &routed) {
+        if !self.is_trusted(&rest, routed) {
             rest.clear();
         }
-        let active = self.selection.active.as_ref();
-        let active = self.spec.pools.iter().find(|pool| Some(&pool.name) == active);
-        let short = active.filter(|pool| rest.len() < usize::from(pool.min_up));
-        let spare = short.and_then(|it| Some((it, self.spare(it, &routed)?)));
+        let short = self.active_pool().filter(|pool| rest.len() < usize::from(pool.min_up));
+        let spare = short.and_then(|it| Some((it, self.spare(it, routed)?)));
         let Some((active, (pool, route))) = spare else {
             return RouteChoice { route: rest, held: None };
         };
-        let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
-        let brake = self.pool_brake.filter(|_| !self.is_present(pool));
-        match brake.or(crosses.then_some(BlockReason::CrossRegion)) {
+        match self.brake_for_move(active, pool) {
             Some(brake) => RouteChoice { route: rest, held: Some((brake, route)) },
             None => RouteChoice { route, held: None },
         }
     }
 
-    /// Returns the best pool beside the one in charge, with the endpoints that the region can use.
-    fn spare(
+    /// Adds a family that the route lacks, if the region cannot reach its usual answer.
+    fn add_missing_family(
         &self,
-        active: &Pool,
+        choice: &mut RouteChoice,
+        family: AddressFamily,
+        hosts: &Hosts,
         routed: &BTreeSet<&EndpointName>,
-    ) -> Option<(&Pool, Vec<Served>)> {
+    ) {
+        let has_family = |one: &Served| hosts.has(&one.address, family);
+        let usual = self.selection.served_to(family, hosts).cloned();
+        let (blind, rest): (Vec<_>, Vec<_>) = usual.partition(|one| self.is_blind(&one.endpoint));
+        if blind.is_empty() || choice.route.iter().any(has_family) {
+            return;
+        }
+        if self.is_trusted(&rest, routed) {
+            choice.route.extend(rest);
+            return;
+        }
+        let Some(active) = self.active_pool() else { return };
+        let spare = self.standbys(active).into_iter().find_map(|pool| {
+            let mut substitutes = self.usable_endpoints(pool, routed);
+            let is_up = substitutes.len() >= usize::from(pool.min_up);
+            substitutes.retain(has_family);
+            (is_up && self.is_trusted(&substitutes, routed)).then_some((pool, substitutes))
+        });
+        let Some((pool, substitutes)) = spare else { return };
+        let wanted = [&choice.route[..], &substitutes].concat();
+        match self.brake_for_move(active, pool) {
+            Some(brake) => choice.held = choice.held.take().or(Some((brake, wanted))),
+            None => choice.route = wanted,
+        }
+    }
+
+    fn active_pool(&self) -> Option<&Pool> {
+        self.spec.pools.iter().find(|pool| Some(&pool.name) == self.selection.active.as_ref())
+    }
+
+    /// Returns the brake that keeps the region's clients from entering a pool.
+    fn brake_for_move(&self, active: &Pool, pool: &Pool) -> Option<BlockReason> {
+        let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
+        let brake = self.pool_brake.filter(|_| !self.is_present(pool));
+        brake.or(crosses.then_some(BlockReason::CrossRegion))
+    }
+
+    /// Returns the pools that a route may enter, the best first.
+    fn standbys(&self, active: &Pool) -> Vec<&Pool> {
         let is_manual = self.spec.failover.failback == Failback::Manual;
         let is_open = |pool: &&Pool| {
             let is_return = is_manual && pool.priority < active.priority;
@@ -137,19 +190,31 @@ impl Router<'_> {
             let crosses = self.spec.forbids_move(Some(&active.name), Some(&pool.name));
             (crosses, !self.is_present(pool), pool.priority)
         });
+        pools
+    }
+
+    /// Returns the best pool beside the one in charge, with the endpoints that the region can use.
+    fn spare(
+        &self,
+        active: &Pool,
+        routed: &BTreeSet<&EndpointName>,
+    ) -> Option<(&Pool, Vec<Served>)> {
         // A name has the same types of records for all clients.
         let families: BTreeSet<_> =
             self.selection.served.iter().map(|one| family(&one.address)).collect();
         let is_mixed = self.spec.mixes_names_and_ips();
-        let fits = |one: &Endpoint| is_mixed || families.contains(&family(&one.address));
-        pools.into_iter().find_map(|pool| {
-            let usable =
-                pool.endpoints.iter().filter(|one| fits(one) && self.is_usable(one, routed));
-            let route: Vec<Served> = usable.map(|one| serve((pool, one))).collect();
+        self.standbys(active).into_iter().find_map(|pool| {
+            let mut route = self.usable_endpoints(pool, routed);
+            route.retain(|one| is_mixed || families.contains(&family(&one.address)));
             let suffices =
                 route.len() >= usize::from(pool.min_up) && self.is_trusted(&route, routed);
             suffices.then_some((pool, route))
         })
+    }
+
+    fn usable_endpoints(&self, pool: &Pool, routed: &BTreeSet<&EndpointName>) -> Vec<Served> {
+        let usable = pool.endpoints.iter().filter(|one| self.is_usable(one, routed));
+        usable.map(|one| serve((pool, one))).collect()
     }
 
     /// Returns `true` if an endpoint outside the selection may serve the region.

@@ -15,6 +15,7 @@ use holdfast_failover::reroute::{
     BlindSpot, Reachability, Rerouting, RouteChoice, Router, SpotPhase, SpotTimes,
 };
 use holdfast_types::id::{EndpointName, Epoch, PoolName, RegionName, ServiceId};
+use holdfast_types::logic_version::FAMILY_ROUTES;
 use holdfast_types::spec::{EndpointIndex, Mode};
 use holdfast_types::time::Timestamp;
 
@@ -237,9 +238,12 @@ impl<'a> Update<'a> {
         let is_seen = |one: &RegionSight| one.region == *region && one.sight == Sight::Up;
         let seen = self.sights.iter().filter(|(_, sights)| sights.iter().any(is_seen));
         let [brake, pool_brake] = brakes.map(|brake| brake.map(|(reason, _)| reason));
+        let routes_families =
+            self.data.logic_version >= FAMILY_ROUTES && service.spec.is_dual_stack();
         let router = Router {
             spec: &service.spec,
             selection: &service.selection,
+            hosts: routes_families.then_some(&service.hosts),
             automatic: &service.automatic,
             footings: &self.around.footings,
             blind: blind.map(|spot| &spot.endpoint).collect(),

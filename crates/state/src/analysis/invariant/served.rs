@@ -12,6 +12,7 @@ use alloc::vec::Vec;
 
 use holdfast_failover::decision::{self, Selection};
 use holdfast_failover::host_names::Hosts;
+use holdfast_failover::reroute::replaces_separate_family;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::id::{AgentId, Epoch, ServiceId};
 use holdfast_types::spec::{Address, AddressFamily};
@@ -48,12 +49,10 @@ impl Served {
     pub fn commit(&mut self, node: AgentId, view: &View) {
         for (id, status) in view.services.iter() {
             let epochs = self.committed.entry(id.clone()).or_default();
-            let selections = epochs
-                .entry(status.epoch)
-                .or_insert_with(|| service_and_region_selections(status).collect());
+            let committed = || service_and_region_selections(status, view.answers.logic_version);
+            let selections = epochs.entry(status.epoch).or_insert_with(|| committed().collect());
             // The addresses of host names can change within an epoch.
-            let with_names =
-                (!status.hosts.0.is_empty()).then(|| service_and_region_selections(status));
+            let with_names = (!status.hosts.0.is_empty()).then(committed);
             for selection in with_names.into_iter().flatten() {
                 let selection = flatten_host_names(selection, &status.hosts);
                 if !selections.contains(&selection) {
@@ -87,10 +86,16 @@ impl Served {
 }
 
 /// Returns the selection of a service, and after it the routes of regions.
-fn service_and_region_selections(status: &ServiceStatus) -> impl Iterator<Item = Selection> {
+fn service_and_region_selections(
+    status: &ServiceStatus,
+    logic_version: u32,
+) -> impl Iterator<Item = Selection> {
     let usual = &*status.selection;
-    let routes = status.rerouting.routes.values();
-    let routes = routes.map(|route| Selection { served: route.clone(), ..usual.clone() });
+    let routes = status.rerouting.routes.values().map(move |route| {
+        let is_replaced = replaces_separate_family(route, usual, &status.hosts, logic_version);
+        let family = usual.family.clone().filter(|_| !is_replaced);
+        Selection { served: route.clone(), family, ..usual.clone() }
+    });
     core::iter::once(usual.clone()).chain(routes)
 }
 

@@ -8,6 +8,7 @@ use core::time::Duration;
 use holdfast_failover::answers::{NameAnswers, NameTerms, Pick, RecordSet, RecordSets};
 use holdfast_failover::decision::Served;
 use holdfast_failover::observation::ObserverState;
+use holdfast_failover::reroute::replaces_separate_family;
 use holdfast_failover::service_sets::{SetBuilder, address_data};
 use holdfast_failover::serving::LazyServing;
 use holdfast_failover::status::ServiceStatus;
@@ -195,14 +196,23 @@ fn own_sets(
     let latencies = latencies_of(data, state);
     let served = answered(data, state).0;
     let builder = record_set_builder(data, state, &latencies);
-    let sets_of = |served: &[Served]| build(&builder, served);
-    let (mut sets, routes) = (sets_of(served), &state.rerouting.routes);
-    if !routes.is_empty() {
-        let regions = state.spec.rerouted_regions();
-        let routes = regions.iter().map(|one| routes.get(&one.region));
-        let routes = routes.map(|route| route.map(|served| sets_of(served)).unwrap_or_default());
-        steer::reroute(&mut sets, regions, &routes.collect::<Vec<_>>());
+    let mut sets = build(&builder, served);
+    let routes = &state.rerouting.routes;
+    if routes.is_empty() {
+        return sets;
     }
+    let sets_of_route = |route: &Vec<Served>| {
+        if !replaces_separate_family(route, &state.selection, &state.hosts, data.logic_version) {
+            return build(&builder, route);
+        }
+        // Like the usual answer, which differs by family, the route cannot be a CNAME.
+        let usual = record_set_builder(data, state, &latencies);
+        build(&SetBuilder { separate: None, allows_cname: false, ..usual }, route)
+    };
+    let regions = state.spec.rerouted_regions();
+    let routes = regions.iter().map(|one| routes.get(&one.region));
+    let routes = routes.map(|route| route.map(sets_of_route).unwrap_or_default());
+    steer::reroute(&mut sets, regions, &routes.collect::<Vec<_>>());
     sets
 }
 
