@@ -4,7 +4,7 @@
 
 use alloc::vec::Vec;
 
-use holdfast_types::spec::{AllDown, Endpoint, EndpointIndex, Pool, Service};
+use holdfast_types::spec::{AddressFamily, AllDown, Endpoint, EndpointIndex, Pool, Service};
 
 use super::{Pipeline, RoutingMemory, pin_in_force};
 use crate::capacity::FULL;
@@ -61,16 +61,23 @@ impl<'a> Pipeline<'a> {
     /// Returns the endpoints that are not avoided, or else those that are avoided least.
     ///
     /// Of avoided ones, those in the answer come first: an operator who drains the last endpoint
-    /// does not want another drained one back.
+    /// does not want another drained one back. Only an address family that they lack gets others.
     pub(super) fn least_avoided_endpoints(&self, mut candidates: Vec<Member<'a>>) -> Vec<Served> {
-        let separate = self.inputs.previous.answer.family_index();
-        let avoidance = |(_, endpoint): &Member<'_>| {
-            let strength = self.avoided.get(&endpoint.name)?;
-            let was_separate = separate.contains(&endpoint.name);
-            Some((*strength, !self.was_served(endpoint), was_separate))
-        };
-        let least = candidates.iter().map(avoidance).min();
-        candidates.retain(|member| Some(avoidance(member)) == least);
+        let avoidance = |(_, endpoint): &Member<'_>| self.avoided.get(&endpoint.name);
+        let least = candidates.iter().map(avoidance).min().flatten();
+        candidates.retain(|member| avoidance(member) == least);
+        if least.is_some() && candidates.iter().any(|(_, it)| self.was_served(it)) {
+            let is_answered = |family: &AddressFamily| {
+                let mut served = candidates.iter().filter(|(_, it)| self.was_served(it));
+                served.any(|(_, it)| self.has_family(&it.address, *family))
+            };
+            let missing: Vec<_> =
+                AddressFamily::ALL.into_iter().filter(|it| !is_answered(it)).collect();
+            candidates.retain(|(_, it)| {
+                self.was_served(it)
+                    || missing.iter().any(|family| self.has_family(&it.address, *family))
+            });
+        }
         candidates.into_iter().map(serve).collect()
     }
 
