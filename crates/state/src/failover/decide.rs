@@ -158,10 +158,16 @@ impl ServiceState {
     /// Admits the endpoints of a pool that are up, even if a gate holds their return.
     pub(super) fn admit_healthy_endpoints(&mut self, pool: &PoolName) {
         for (_, endpoint) in self.spec.endpoints().filter(|(it, _)| it.name == *pool) {
-            let state = self.endpoints.get(&endpoint.name);
-            if state.is_some_and(|state| state.verdict == Verdict::Up && !state.ejected) {
+            if self.awaits_admission(&endpoint.name) {
                 self.automatic.admission.insert(endpoint.name.clone(), Admission::In);
             }
         }
+    }
+
+    /// Returns `true` if an endpoint is up, and has not passed the gates yet.
+    pub(super) fn awaits_admission(&self, endpoint: &EndpointName) -> bool {
+        let state = self.endpoints.get(endpoint);
+        state.is_some_and(|state| state.verdict == Verdict::Up && !state.ejected)
+            && self.automatic.admission.get(endpoint) != Some(&Admission::In)
     }
 }

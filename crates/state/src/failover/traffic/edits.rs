@@ -12,7 +12,7 @@ use holdfast_failover::overrides::{Order, Override, Scope, TrafficGoal};
 use holdfast_failover::pipeline::strongest_avoiding_intent;
 use holdfast_failover::quorum::Verdict;
 use holdfast_types::id::{EndpointName, OverrideId, PoolName, RunId};
-use holdfast_types::spec::{Endpoint, Policy, Pool};
+use holdfast_types::spec::{AddressFamily, Endpoint, Policy, Pool};
 
 use super::{DEFAULT_DURATION, TrafficEdits, TrafficRequest};
 use crate::failover::commands::set_override::check_scope;
@@ -155,11 +155,17 @@ impl<'a> TrafficPlanner<'a> {
         })
     }
 
-    /// Returns `true` if one address family has failed over alone, and its return is held.
+    /// Returns `true` if a pool has lost one address family, and a gate holds its recovery.
     fn address_family_awaits_failback(&self, target: &Pool) -> bool {
-        let answer = &self.service.selection;
-        let held = self.service.blocked.as_ref().and_then(|it| answer.pool_move(&it.wanted));
-        held.is_some_and(|[_, destination]| destination == Some(&target.name))
+        let service = self.service;
+        let has_lost = |family| {
+            service.selection.separate(family).is_some() || service.selection.is_all_down_in(family)
+        };
+        target.endpoints.iter().any(|endpoint| {
+            let mut lost = AddressFamily::ALL.into_iter().filter(|family| has_lost(*family));
+            service.awaits_admission(&endpoint.name)
+                && lost.any(|family| service.hosts.has(&endpoint.address, family))
+        })
     }
 
     /// A drain is never shortened, because another operator may rely on it.
