@@ -378,12 +378,18 @@ impl ServiceConditions<'_> {
                     .iter()
                     .filter_map(|it| service.endpoints.get(&it.name))
                     .any(|it| it.is_down_or_ejected());
-            if (failed == 0 && !continues) || living >= usize::from(pool.min_up) {
+            let was_better = pool.priority < serving.priority;
+            let has_min_up = living >= usize::from(pool.min_up);
+            let failed_beside_drain = was_better
+                && has_min_up
+                && selection.basis == Basis::Ordered
+                && self.is_short_without_drained(pool, orders);
+            if (failed == 0 && !continues) || has_min_up && !failed_beside_drain {
                 continue;
             }
-            let was_better = pool.priority < serving.priority;
             let family = match selection.basis {
                 Basis::Healthy | Basis::Spill if was_better => AlertFamily::FailedOver,
+                _ if failed_beside_drain => AlertFamily::FailedOver,
                 _ if continues || is_preferred_pool_lost(service, pool) => AlertFamily::FailedOver,
                 _ => AlertFamily::PoolDown,
             };
@@ -397,6 +403,27 @@ impl ServiceConditions<'_> {
         if up > 0 && up < down {
             self.holds(AlertFamily::ServiceDegraded, "", &[]);
         }
+    }
+
+    /// Returns `true` if traffic has left a pool by itself because its healthy rest is drained.
+    fn is_short_without_drained(&self, pool: &Pool, orders: &[&Override]) -> bool {
+        let mut rest = pool.clone();
+        rest.endpoints.retain(|endpoint| !self.is_drained(pool, &endpoint.name, orders));
+        let (living, failed) = self.count(&rest, orders);
+        let min_up = usize::from(pool.min_up);
+        self.data.logic_version >= OVERRIDE_RECORDS
+            && (!self.is_moved_manually
+                || self.is_firing_during_manual_move(AlertFamily::FailedOver, pool.name.as_str()))
+            && living < min_up
+            && living + failed >= min_up
+    }
+
+    fn is_drained(&self, pool: &Pool, endpoint: &EndpointName, orders: &[&Override]) -> bool {
+        self.service.guidance.drains(&pool.name)
+            || orders.iter().any(|order| match &order.order {
+                Order::Drain(scope) => scope.covers(endpoint, Some(&pool.name)),
+                _ => false,
+            })
     }
 
     /// Returns `true` if an alert is already firing while an operator directs the traffic.
@@ -422,9 +449,12 @@ impl ServiceConditions<'_> {
     /// Judges an address family that has left the pool in charge because its endpoints failed.
     fn judge_family(&mut self, pool: &Pool, orders: &[&Override]) {
         let service = self.service;
-        let Some(answer) = service.selection.family.as_ref().filter(|it| it.pool.is_some()) else {
+        let Some(answer) = service.selection.family.as_ref() else { return };
+        let has_drained_standby =
+            self.data.logic_version >= OVERRIDE_RECORDS && answer.basis == Basis::Ordered;
+        if answer.pool.is_none() && !has_drained_standby {
             return;
-        };
+        }
         let mut own = pool.clone();
         own.endpoints.retain(|one| service.hosts.has(&one.address, answer.family));
         if let (0, 1..) = self.count(&own, orders) {
@@ -439,13 +469,6 @@ impl ServiceConditions<'_> {
     ///
     /// An endpoint that an operator or a plan drained may go down: the clients left it before.
     fn count(&self, pool: &Pool, orders: &[&Override]) -> (usize, usize) {
-        let is_drained = |name: &EndpointName| {
-            self.service.guidance.drains(&pool.name)
-                || orders.iter().any(|order| match &order.order {
-                    Order::Drain(scope) => scope.covers(name, Some(&pool.name)),
-                    _ => false,
-                })
-        };
         // Running on a standby is news even if the preferred pool has never been up.
         let serving =
             self.service.selection.active.as_ref().and_then(|it| self.service.pool_named(it));
@@ -456,7 +479,7 @@ impl ServiceConditions<'_> {
         let states = names.filter_map(|name| Some((name, self.service.endpoints.get(name)?)));
         let up = states.clone().filter(|(_, state)| state.verdict == Verdict::Up && !state.ejected);
         let down = states.filter(|(name, state)| {
-            state.is_down_or_ejected() && is_news(state) && !is_drained(name)
+            state.is_down_or_ejected() && is_news(state) && !self.is_drained(pool, name, orders)
         });
         (up.count(), down.count())
     }
