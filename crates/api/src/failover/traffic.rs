@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use holdfast_failover::overrides::{FAILOVER_REASON, TrafficGoal, is_failover_reason};
 use holdfast_failover::placement::SteerRequest;
-use holdfast_state::failover::traffic::{TrafficPreview, TrafficRequest};
+use holdfast_state::failover::traffic::{RouteChange, TrafficPreview, TrafficRequest};
 use holdfast_state::{Command, Rejection, Reply, View};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
 use holdfast_types::{ResourceName, ServiceId};
@@ -211,5 +211,14 @@ fn encode_effects(preview: &TrafficPreview) -> pb::TrafficEffects {
         skips_delays: edits.skips_delays,
         switchover: edits.switchover.as_ref().map(ToString::to_string),
         answers: preview.answers.iter().map(encode_answer_change).collect(),
+        routes: preview.routes.iter().map(encode_route_change).collect(),
+    }
+}
+
+fn encode_route_change(change: &RouteChange) -> pb::RouteChange {
+    pb::RouteChange {
+        region: change.region.to_string(),
+        endpoints: change.endpoints.iter().map(ToString::to_string).collect(),
+        unreachable: change.unreachable.iter().map(ToString::to_string).collect(),
     }
 }

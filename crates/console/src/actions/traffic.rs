@@ -154,13 +154,14 @@ fn preview(change: &TrafficChangeDescription, now: &Situation) -> Vec<Part> {
     for answer in &change.dns {
         grid.push([Cell::new(&answer.name), records(&answer.before), records(&answer.after)]);
     }
-    let answers = if change.dns.is_empty() {
-        Part::text("DNS answers will not change.")
-    } else {
-        Part::Table(grid)
-    };
+    let mut parts = vec![numbered(&change.steps)];
+    if !change.dns.is_empty() {
+        parts.push(Part::Table(grid));
+    } else if change.routes.is_empty() {
+        parts.push(Part::text("DNS answers will not change."));
+    }
+    parts.extend(change.route_changes().map(Part::text));
     let warnings = change.warnings(&now.status).into_iter();
-    let mut parts = vec![numbered(&change.steps), answers];
     parts.extend(warnings.map(|text| Part::warning(capital(&text) + ".")));
     parts
 }

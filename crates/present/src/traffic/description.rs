@@ -32,6 +32,8 @@ pub struct TrafficChangeDescription {
     pub dns: Vec<DnsChange>,
     /// The endpoints in DNS after the change, if the agent reported them.
     pub served: Vec<String>,
+    /// The changes for regions that cannot reach an endpoint.
+    pub routes: Vec<pb::RouteChange>,
 }
 
 impl TrafficChangeDescription {
@@ -64,6 +66,7 @@ impl TrafficChangeDescription {
             switchover,
             dns: dns.filter(|name| name.before != name.after).collect(),
             served: served.map(|served| served.endpoint.clone()).collect(),
+            routes: effects.routes.clone(),
         })
     }
 
@@ -81,11 +84,20 @@ impl TrafficChangeDescription {
             switchover,
             dns,
             served: Vec::new(),
+            routes: Vec::new(),
         }
     }
 
+    /// Returns a sentence for each region with a blind spot whose clients get other endpoints.
+    pub fn route_changes(&self) -> impl Iterator<Item = String> {
+        self.routes.iter().map(|route| {
+            let endpoints = humanize::first(&route.endpoints, MAX_NAMED);
+            format!("Clients in region {} get {endpoints} afterwards.", route.region)
+        })
+    }
+
     /// Warns if the change takes the last address from IPv6 clients, or sends clients to endpoints
-    /// that fail their checks, such as a standby that is forced up.
+    /// that fail their checks, such as a standby that is forced up, or that their region cannot reach.
     pub fn warnings(&self, now: &pb::ServiceStatus) -> Vec<String> {
         let cut_off = self.dns.iter().filter(|it| it.removes_ipv6());
         let mut warnings: Vec<String> = cut_off
@@ -98,6 +110,13 @@ impl TrafficChangeDescription {
             let names = humanize::first(&names, MAX_NAMED);
             warnings
                 .push(format!("after this change, DNS answers include {names}, whose checks fail"));
+        }
+        for route in self.routes.iter().filter(|route| !route.unreachable.is_empty()) {
+            let names = humanize::first(&route.unreachable, MAX_NAMED);
+            warnings.push(format!(
+                "after this change, clients in region {} get {names}, which that region cannot reach",
+                route.region
+            ));
         }
         warnings
     }
@@ -197,6 +216,25 @@ mod tests {
             ["after this change, DNS answers include us-1, whose checks fail"]
         );
         assert_eq!(drain_that_leaves("us-2").warnings(&now), [""; 0]);
+    }
+
+    #[test]
+    fn a_change_names_rerouted_regions_and_warns_if_it_cuts_one_off() {
+        let route = |region: &str, unreachable: &[&str]| pb::RouteChange {
+            region: region.into(),
+            endpoints: vec!["eu-1".into()],
+            unreachable: unreachable.iter().map(ToString::to_string).collect(),
+        };
+        let routes = vec![route("ap", &["eu-1"]), route("sa", &[])];
+        let change = TrafficChangeDescription { routes, ..drain_that_leaves("eu-1") };
+        assert_eq!(
+            change.route_changes().last().expect("two regions"),
+            "Clients in region sa get eu-1 afterwards."
+        );
+        assert_eq!(
+            change.warnings(&pb::ServiceStatus::default()),
+            ["after this change, clients in region ap get eu-1, which that region cannot reach"]
+        );
     }
 
     #[test]

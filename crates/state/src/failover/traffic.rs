@@ -8,6 +8,7 @@
 //! A dry run stops before the last step. An approved request takes all steps when it executes.
 
 mod edits;
+mod routes;
 
 use alloc::format;
 use alloc::string::{String, ToString};
@@ -25,6 +26,7 @@ use holdfast_types::id::{EndpointName, PoolName, ResourceName, ServiceId};
 use holdfast_types::spec::AddressFamily::Ipv4;
 use holdfast_types::spec::{Endpoint, Pool};
 
+pub use self::routes::RouteChange;
 use super::preview::AnswerChange;
 use crate::log::command::{Rejection, Reply};
 use crate::pipeline::{ApplyContext, Touch};
@@ -83,6 +85,8 @@ pub struct TrafficPreview {
     pub selection: Arc<Selection>,
     /// The DNS answers that change.
     pub answers: Vec<AnswerChange>,
+    /// The changes for regions that cannot reach an endpoint.
+    pub routes: Vec<RouteChange>,
 }
 
 impl TrafficEdits {
@@ -175,6 +179,7 @@ impl State {
         })?;
         let after = copy.service(id)?;
         let selection = after.selection.clone();
+        let routes = RouteChange::between(service, after);
         match (&edits.target, request.goal) {
             (Some(target), _) => after.check_served_from_pool(target, request)?,
             (None, TrafficGoal::Drain(scope))
@@ -199,7 +204,7 @@ impl State {
         let names = own.into_iter().chain(readers);
         let answers =
             names.filter_map(|it| AnswerChange::between(it, &before, &after, is_exclusive));
-        Ok(TrafficPreview { edits, selection, answers: answers.collect() })
+        Ok(TrafficPreview { edits, selection, answers: answers.collect(), routes })
     }
 
     /// Makes the edits on a copy that has the writer. Errors: the switchover is refused.

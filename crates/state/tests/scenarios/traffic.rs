@@ -1,11 +1,14 @@
 //! The lines of a script that move traffic by hand, and the list of a service's overrides.
 
+use std::collections::BTreeSet;
+
 use holdfast_failover::intent::{Intent, IntentStatus};
 use holdfast_failover::overrides::{Scope, TrafficGoal};
 use holdfast_failover::placement::SteerRequest;
+use holdfast_state::failover::traffic::{RouteChange, TrafficRequest};
 use holdfast_state::recovery::run::{RunChange, RunOf, RunRequest};
 use holdfast_state::{Command, State};
-use holdfast_types::id::RunId;
+use holdfast_types::id::{EndpointName, RunId};
 
 use crate::scenarios::parse::{Words, parse};
 
@@ -54,6 +57,33 @@ fn request(words: &Words) -> Option<SteerRequest> {
         _ => return None,
     };
     Some(SteerRequest::Move { goal, lasting: words.duration("for"), ticket: String::new() })
+}
+
+/// `routes SERVICE GOAL`, with a goal of `move`: what it would change for regions with a blind spot.
+pub(crate) fn route_changes(state: &State, words: &Words) -> Vec<String> {
+    let Some(SteerRequest::Move { goal, lasting, .. }) = request(words) else {
+        panic!("routes needs a goal");
+    };
+    let request = TrafficRequest {
+        service: &parse(words.nth(0)),
+        goal: &goal,
+        lasting,
+        actor: "ann",
+        reason: "test",
+        ticket: "",
+        overriding: &[],
+    };
+    let names = |names: &BTreeSet<EndpointName>| {
+        Vec::from_iter(names.iter().map(EndpointName::as_str)).join(" ")
+    };
+    let line = |RouteChange { region, endpoints, unreachable }: &RouteChange| {
+        format!(
+            "{region} would get [{}], and cannot reach [{}]",
+            names(endpoints),
+            names(unreachable)
+        )
+    };
+    state.preview_traffic(&request).expect("it is allowed").routes.iter().map(line).collect()
 }
 
 /// `overrides SERVICE`: each record with its status.

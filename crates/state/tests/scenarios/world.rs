@@ -136,6 +136,7 @@ impl World {
             return self.apply_as_person(command);
         }
         match words.verb.as_str() {
+            "routes" => self.trace.extend(traffic::route_changes(&self.state, words)),
             "overrides" => self.trace.extend(traffic::overrides(&self.state, words)),
             "zone" | "alias" | "delete_zone" | "service" | "delete" | "register" | "deregister" => {
                 self.declare(words)

@@ -34,9 +34,12 @@ pub(super) fn preview(
     let wait =
         if lowers_ttl { "\n  - lower the TTL, and wait until the old one has expired" } else { "" };
     let page = Page::line(data(now, change, true), format!("To {}:{wait}{steps}", change.action));
-    let page =
-        if table.is_empty() { page.text("No DNS answer changes now.") } else { page.table(table) };
-    page.warnings(change.warnings(&now.status))
+    let page = match (table.is_empty(), change.routes.is_empty()) {
+        (false, _) => page.table(table),
+        (true, true) => page.text("No DNS answer changes now."),
+        (true, false) => page,
+    };
+    change.route_changes().fold(page, Page::text).warnings(change.warnings(&now.status))
 }
 
 /// The state after a change, which may have needed no steps.
@@ -74,6 +77,15 @@ fn data(before: &Situation, change: &TrafficChangeDescription, is_dry_run: bool)
         "changed": !change.steps.is_empty(),
         "steps": change.steps,
         "dns": change.dns,
+        "routes": Vec::from_iter(change.routes.iter().map(route_data)),
+    })
+}
+
+fn route_data(route: &pb::RouteChange) -> Value {
+    json!({
+        "region": route.region,
+        "endpoints": route.endpoints,
+        "unreachable": route.unreachable,
     })
 }
 
@@ -92,7 +104,8 @@ fn headline(before: &Situation, after: &Situation, change: &TrafficChangeDescrip
             }
             (Some(from), _) => format!("{id} failed back from pool {from} to pool {to}."),
             (None, _) if is_done => format!("{id} is already on pool {to}; nothing changed."),
-            (None, _) => format!("{id} stays on pool {to}."),
+            (None, _) if change.dns.is_empty() => format!("{id} stays on pool {to}."),
+            (None, _) => format!("{id} stays on pool {to}, and {answer}."),
         },
         Goal::Drain(scope) if is_done => {
             format!("{id}: {scope} is already drained; nothing changed.")
