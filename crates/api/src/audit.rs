@@ -29,6 +29,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::audit::attester::record_has_secret;
 use crate::audit::reader_pool::unreadable;
+use crate::consensus::freshen;
 use crate::failover::heartbeat::Counted;
 use crate::server::caller::{Call, Client};
 use crate::server::context::{Context, at, closing};
@@ -121,9 +122,13 @@ impl AuditService for Audit {
         request: Request<pb::VerifyLogRequest>,
     ) -> Result<Response<pb::VerifyLogResponse>, Status> {
         let call = Call::of(request)?;
-        let applied = self.0.deps.agreement.overview().applied_index;
+        let agreement = &*self.0.deps.agreement;
+        let may_be_behind =
+            call.body.last_sequence.is_none() && !freshen(agreement, call.within).await;
+        let applied = agreement.overview().applied_index;
         let (replicated, verification) = self.verify(&call).await?;
-        Ok(at(applied, verified(&verification, replicated)))
+        let response = verified(&verification, replicated);
+        Ok(at(applied, pb::VerifyLogResponse { may_be_behind, ..response }))
     }
 
     async fn get_checkpoint(
@@ -253,6 +258,7 @@ fn verified(verification: &Verification, replicated: Option<Head>) -> pb::Verify
         finding: verification.finding.as_ref().map(finding),
         missing_first: verification.missing.as_ref().map(|range| *range.start()),
         missing_last: verification.missing.as_ref().map(|range| *range.end()),
+        may_be_behind: false,
     }
 }
 

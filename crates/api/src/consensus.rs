@@ -175,12 +175,15 @@ pub trait Consensus: Send + Sync + 'static {
 const FRESHENING: Duration = Duration::from_secs(1);
 
 /// Brings the view of a group up to date if a quorum is in reach, and soon gives up otherwise.
-pub(crate) async fn freshen(group: &dyn Consensus, within: Duration) {
-    if group.overview().quorum
-        && let Err(error) = group.read_index((FRESHENING + group.leeway()).min(within / 4)).await
-    {
-        tracing::debug!(%error, "serving the request from local state");
+///
+/// Returns `true` if the view is up to date.
+pub(crate) async fn freshen(group: &dyn Consensus, within: Duration) -> bool {
+    if !group.overview().quorum {
+        return false;
     }
+    let read = group.read_index((FRESHENING + group.leeway()).min(within / 4)).await;
+    read.inspect_err(|error| tracing::debug!(%error, "serving the request from local state"))
+        .is_ok()
 }
 
 /// A node that is let in.

@@ -3,6 +3,7 @@
 
 use serde_json::Value;
 
+use crate::regions::until;
 use crate::sandbox::{Agent, Sandbox, free};
 
 /// Two services and a role; the second service lies in no zone.
@@ -241,8 +242,11 @@ fn an_agent_without_the_clusters_state_is_passed_over_and_says_what_it_lacks() {
 
     let beat = "endpoint heartbeat shop e1 beat --once --context both.toml";
     assert!(sandbox.printed(beat, "table").contains("accepted"));
-    let verified = sandbox.printed("audit verify --context both.toml", "table");
-    assert!(verified.contains("up to date with the cluster's latest record"), "{verified}");
+    until(
+        &sandbox,
+        "audit verify --context both.toml",
+        "up to date with the cluster's latest record",
+    );
 
     let alone = sandbox.run(&format!("audit verify --endpoint {api}"));
     let told = String::from_utf8_lossy(&alone.stderr);

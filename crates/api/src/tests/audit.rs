@@ -1,5 +1,6 @@
 //! The chain over the API: searched, followed, verified, taken away.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_state::audit::chain::{Head, Record};
@@ -78,6 +79,24 @@ async fn the_chain_verifies_against_what_is_replicated() {
     assert_eq!(verified.checked, head(&node).length);
     assert_eq!(verified.head, verified.replicated_head);
     assert_eq!(verified.head, Some(head(&node).to_proto()));
+}
+
+#[tokio::test]
+async fn an_agent_catches_up_before_it_verifies_or_says_that_it_may_be_behind() {
+    let node = Node::start().await;
+    let mut registry = registry(&node).await;
+    registry.apply_service(apply(service("shop"))).await.expect("it is possible");
+    node.replica.behind.store(true, Ordering::Relaxed);
+    registry.apply_service(apply(service("cart"))).await.expect("it is possible");
+    let mut client = AuditServiceClient::new(node.channel().await);
+    for has_quorum in [false, true] {
+        node.replica.quorum.send_replace(has_quorum);
+        let verified = client.verify_log(pb::VerifyLogRequest::default()).await.expect("a verdict");
+        let verified = verified.into_inner();
+        assert!(verified.intact, "{verified:?}");
+        assert_eq!(verified.may_be_behind, !has_quorum);
+        assert_eq!(verified.head == Some(head(&node).to_proto()), has_quorum, "{verified:?}");
+    }
 }
 
 #[tokio::test]

@@ -196,6 +196,9 @@ fn verify_page(answer: &pb::VerifyLogResponse) -> Page {
     let checked = humanize::count(usize::try_from(answer.checked).unwrap_or(usize::MAX), "record");
     let mut text = if answer.intact {
         let against = match &answer.replicated_head {
+            Some(_) if answer.may_be_behind => {
+                ", but this agent may be behind the cluster".to_owned()
+            }
             Some(replicated) if *replicated == head => {
                 ", up to date with the cluster's latest record".to_owned()
             }
@@ -284,6 +287,13 @@ mod tests {
         let text = verify_page(&answer).render(Format::Table, false).expect("printable");
         let expected = "OK 90 records 1..90, chain verified, up to date with the cluster's latest record\nhead abababab\n";
         assert_eq!(text, expected);
+
+        let behind = pb::VerifyLogResponse { may_be_behind: true, ..answer };
+        let text = verify_page(&behind).render(Format::Table, false).expect("printable");
+        assert!(
+            text.contains("chain verified, but this agent may be behind the cluster"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -160,8 +160,12 @@ impl Router {
         // It may have been deleted a moment ago.
         let within = self.search_time(due);
         match (self.guests.get(suspect), self.registered(suspect)) {
-            (Some(guest), _) => freshen(&*guest.agreement, within).await,
-            (None, None) => freshen(&*self.global, within).await,
+            (Some(guest), _) => {
+                freshen(&*guest.agreement, within).await;
+            }
+            (None, None) => {
+                freshen(&*self.global, within).await;
+            }
             (None, Some(foreign)) => {
                 let has = tokio::time::timeout(within, self.has(&foreign, &object, due)).await;
                 if has == Ok(Some(false)) {
@@ -200,7 +204,7 @@ impl Router {
             let has = tokio::time::timeout(within, self.has(group, object, due)).await;
             (has == Ok(Some(true))).then_some(group.id)
         }));
-        let (foreign, ()) = join(regions, freshen(&*self.global, within)).await;
+        let (foreign, _) = join(regions, freshen(&*self.global, within)).await;
         let mut holders = self.known().holders(object);
         holders.extend(foreign.into_iter().flatten());
         holders
