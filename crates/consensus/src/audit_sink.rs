@@ -23,6 +23,10 @@ pub trait AuditSink: Send + Sync + 'static {
     /// does not hold are to be fetched from a peer).
     fn reset(&self, head: Head);
 
+    /// Called before [`append`](Self::append) and [`reset`](Self::reset) with the group's logic version, which
+    /// decides the layout of the store.
+    fn set_logic_version(&self, _version: u32) {}
+
     /// The records may not be the group's: the next start sets them aside, and fetches the group's.
     fn distrust(&self, _reason: &str) {}
 }

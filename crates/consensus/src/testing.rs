@@ -80,6 +80,8 @@ pub(crate) fn normal(term: u64, index: u64, entry: &Entry) -> RaftEntry {
 pub(crate) struct Records {
     seen: Mutex<Vec<Record>>,
     resets: Mutex<Vec<Head>>,
+    /// Each logic version that it was given, with the number of records that it had then.
+    versions: Mutex<Vec<(u32, usize)>>,
     durable: AtomicU64,
     refusal: Mutex<Option<String>>,
 }
@@ -89,6 +91,7 @@ impl Default for Records {
         Self {
             seen: Mutex::default(),
             resets: Mutex::default(),
+            versions: Mutex::default(),
             durable: AtomicU64::new(u64::MAX),
             refusal: Mutex::default(),
         }
@@ -98,6 +101,10 @@ impl Default for Records {
 impl Records {
     pub(crate) fn resets(&self) -> Vec<Head> {
         self.resets.lock().clone()
+    }
+
+    pub(crate) fn versions(&self) -> Vec<(u32, usize)> {
+        self.versions.lock().clone()
     }
 
     pub(crate) fn seen(&self) -> Vec<Record> {
@@ -125,5 +132,8 @@ impl AuditSink for Records {
     }
     fn reset(&self, head: Head) {
         self.resets.lock().push(head);
+    }
+    fn set_logic_version(&self, version: u32) {
+        self.versions.lock().push((version, self.seen.lock().len()));
     }
 }

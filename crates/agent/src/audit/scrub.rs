@@ -166,8 +166,6 @@ impl AuditScrubber {
 
     async fn keep_telling(&self) {
         loop {
-            // The layout of the store follows the logic version. A short delay is harmless.
-            self.audit.set_logic_version(self.group.logic_version());
             let is_altered = latest(&self.audit, self.clock.now()).is_some();
             metrics::gauge!(ALTERED).set(u8::from(is_altered));
             let alterations = self.audit.alterations();

@@ -415,6 +415,10 @@ impl AuditSink for AuditWriter {
         self.put(PendingWrite::Reach(head));
     }
 
+    fn set_logic_version(&self, version: u32) {
+        self.log.set_logic_version(version);
+    }
+
     fn distrust(&self, reason: &str) {
         self.log.distrust(reason);
     }

@@ -354,10 +354,16 @@ impl StateMachine {
         Error::new(ErrorKind::Unsupported, reason)
     }
 
+    fn announce_logic_version(&self) {
+        let version = self.lock().state.snapshot().logic_version;
+        self.0.audit.set_logic_version(version);
+    }
+
     /// Hands over what a batch brought about: first to the audit store, then to whoever reads. It wakes nobody; see
     /// [`StateMachine::wake_watchers`].
     fn publish(&self, Batch { records, long, .. }: Batch) -> Result<()> {
         if !records.is_empty() {
+            self.announce_logic_version();
             self.0.audit.append(records);
         }
         let mut machine = self.lock();
@@ -635,6 +641,7 @@ impl RaftStateMachine<Types> for StateMachine {
             machine.waiting = None;
             machine.state.audit_head()
         };
+        self.announce_logic_version();
         self.0.audit.reset(head);
         self.conclude(Batch { long: true, is_urgent: true, ..Batch::default() }, Vec::new())
     }

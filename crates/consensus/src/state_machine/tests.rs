@@ -40,6 +40,24 @@ async fn a_snapshot_restores_state_audit_head_and_place_in_the_log() {
     assert_eq!(second.fingerprint(), first.fingerprint());
 }
 
+/// The replay at startup fills an empty store before any task of the agent runs.
+#[tokio::test]
+async fn the_audit_store_has_the_logic_version_before_any_record_or_snapshot() {
+    let (mut first, records, disk) = machine();
+    let mut raise = mutation(1);
+    raise.actor = holdfast_state::Actor::system();
+    raise.command = Command::RaiseLogicVersion { version: State::LOGIC_VERSION };
+    apply(&mut first, vec![normal(1, 1, &raise)]).await.expect("applies");
+    assert_eq!(records.versions(), [(State::LOGIC_VERSION, 0)]);
+    first.get_snapshot_builder().await.build_snapshot().await.expect("builds");
+
+    let records = Arc::new(Records::default());
+    let mut second = StateMachine::new(GroupId(1), records.clone(), SnapshotIo::Memory(disk));
+    let snapshot = second.get_current_snapshot().await.expect("loads").expect("is there");
+    second.install_snapshot(&snapshot.meta, snapshot.snapshot).await.expect("installs");
+    assert_eq!(records.versions(), [(State::LOGIC_VERSION, 0)]);
+}
+
 /// A large zone is applied for long. Heartbeats of Raft must not wait for whoever waits for that.
 #[test]
 fn who_waits_for_the_state_holds_up_no_other_task() {
