@@ -290,3 +290,32 @@ fn a_changed_byte_on_disk_is_told_and_a_crash_is_not() -> Result<()> {
     let healed = || cluster.cli_at(altered, &["audit", "verify"])?.ok();
     poll::until("a whole log again", LIMIT, healed).map(drop)
 }
+
+#[test]
+fn an_agent_that_lags_behind_a_checkpoint_says_that_it_may_be_behind() -> Result<()> {
+    let dir = tempfile::Builder::new().prefix("holdfast-behind-").tempdir()?;
+    let mut lab = Lab::new()?;
+    let mut cluster = start(&mut lab, dir.path(), "")?;
+    let checkpoint = dir.path().join("checkpoint.json");
+    let checkpoint = checkpoint.to_string_lossy();
+    cluster.cli_at(2, &["audit", "verify"])?.ok()?;
+    cluster.terminate(2)?;
+    cluster.cli(&["pause", "--for", "1h", "--reason", REASON, "--yes"])?.ok()?;
+    cluster.cli(&["audit", "checkpoint", "--out", &checkpoint])?.ok()?;
+    cluster.kill9(0)?;
+    cluster.kill9(1)?;
+    cluster.start_node(2)?;
+
+    let verify = ["audit", "verify", "--checkpoint", &checkpoint];
+    poll::until("a failure that names the lag", LIMIT, || {
+        let output = cluster.cli_at(2, &verify)?;
+        let names_lag = output.stdout.contains("this agent may be behind the cluster");
+        ensure!(output.code == 1 && names_lag, "{output:?}");
+        Ok(())
+    })?;
+    let votes = cluster.cli_at(2, &["audit", "verify", "--votes", "-o", "json"])?.json()?;
+    assert_eq!(votes["may_be_behind"], true, "{votes}");
+
+    cluster.start_node(0)?;
+    poll::until("a match with the checkpoint", LIMIT, || cluster.cli_at(2, &verify)?.ok().map(drop))
+}

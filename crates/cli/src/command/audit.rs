@@ -178,13 +178,15 @@ async fn verify(args: &VerifyArgs, session: &Session) -> Outcome {
     // Who is cut off compares with what was replicated before.
     seek_quorum(&client).await;
     client.begin_again();
-    let answer = verify_of(&client, args.first, args.last).await?;
+    let mut answer = verify_of(&client, args.first, args.last).await?;
     report_age(&client).await;
+    // Older agents do not set the flag.
+    answer.may_be_behind |= client.as_of().get().is_some();
     if !answer.intact {
         report_audit_problem(&client).await;
     }
     if answer.intact && (args.votes || !args.checkpoint.is_empty()) {
-        return anchored::live(&mut client, signed, args, session).await;
+        return anchored::live(&mut client, signed, answer.may_be_behind, args, session).await;
     }
     session.out.page(&verify_page(&answer))?;
     Ok(if answer.intact { Exit::Success } else { Exit::Error })

@@ -36,6 +36,8 @@ struct Found {
     anchoring: Option<Anchoring>,
     /// `true` for a live log, which may have been pruned since its last checkpoint.
     is_live: bool,
+    /// `true` if no quorum confirmed that the agent has the latest records.
+    may_be_behind: bool,
     warnings: Vec<String>,
     /// `None` without `--votes`.
     votes: Option<Votes>,
@@ -82,7 +84,16 @@ impl Signed {
     fn finish(self, first: u64, head: Head, broken: Option<Tampering>) -> Found {
         let (anchoring, warnings) =
             (self.anchors.map(Anchors::finish), Vec::from_iter(self.warning));
-        Found { first, head, broken, anchoring, is_live: false, warnings, votes: self.votes }
+        Found {
+            first,
+            head,
+            broken,
+            anchoring,
+            is_live: false,
+            may_be_behind: false,
+            warnings,
+            votes: self.votes,
+        }
     }
 }
 
@@ -132,6 +143,7 @@ fn cut_off((begins, ends): (u64, u64), args: &VerifyArgs) -> Option<Tampering> {
 pub(super) async fn live(
     client: &mut Client,
     mut signed: Signed,
+    may_be_behind: bool,
     args: &VerifyArgs,
     session: &Session,
 ) -> Outcome {
@@ -163,13 +175,13 @@ pub(super) async fn live(
         Ok(())
     });
     reading.await?;
-    Found { is_live: true, ..signed.finish(first, head, broken) }.show(session)
+    Found { is_live: true, may_be_behind, ..signed.finish(first, head, broken) }.show(session)
 }
 
 /// The gravest finding: its kind, its first and last record, and a sentence.
 type Fault = (&'static str, u64, u64, String);
 
-fn fault_of(mismatch: Mismatch) -> Fault {
+fn fault_of(mismatch: Mismatch, may_be_behind: bool) -> Fault {
     match mismatch {
         Mismatch::Rewritten { first, last } => {
             let detail = format!(
@@ -179,9 +191,15 @@ fn fault_of(mismatch: Mismatch) -> Fault {
             ("rewritten", first, last, detail)
         }
         Mismatch::Truncated { end, signed } => {
+            let advice = if may_be_behind {
+                "this agent may be behind the cluster, so repeat the check when it has a quorum"
+                    .to_owned()
+            } else {
+                format!("if the export is older than the checkpoint, add --last {end}")
+            };
             let detail = format!(
                 "the audit records end at {end}, but a signed checkpoint shows that there were \
-                 {signed}; if the export is older than the checkpoint, add --last {end}"
+                 {signed}; {advice}"
             );
             (TamperingKind::TruncatedTail.label(), end + 1, signed, detail)
         }
@@ -219,7 +237,8 @@ impl Found {
                 later checkpoint";
             ("unanchored", sequence, sequence, detail.to_owned())
         });
-        anchoring.difference.map(fault_of).or_else(unanchored).or(pruning)
+        let difference = anchoring.difference.map(|it| fault_of(it, self.may_be_behind));
+        difference.or_else(unanchored).or(pruning)
     }
 
     /// Says what the checkpoints leave open.
@@ -265,6 +284,9 @@ impl Found {
                     humanize::count(matching, "checkpoint")
                 ),
             };
+            if self.may_be_behind {
+                self.warnings.push("this agent may be behind the cluster".to_owned());
+            }
             format!("OK records {first}..{last}, chain verified{anchored}\nhead {hash}")
         };
         // The votes of a chain that is not intact prove nothing.
@@ -281,6 +303,7 @@ impl Found {
             "checkpoints": matching,
             "covered_through": covered,
             "finding": finding,
+            "may_be_behind": self.may_be_behind,
             "warnings": self.warnings,
         });
         if let Some(votes) = &votes {
