@@ -13,13 +13,14 @@
 
 mod route;
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::time::Duration;
 
 use holdfast_types::id::{EndpointName, RegionName};
 use holdfast_types::logic_version::FAMILY_ROUTES;
 use holdfast_types::sparse::Empty;
+use holdfast_types::spec::AddressFamily;
 use holdfast_types::time::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -146,6 +147,37 @@ impl Rerouting {
     /// Returns the blind spot of a region on an endpoint.
     pub fn spot(&self, region: &RegionName, endpoint: &EndpointName) -> Option<&BlindSpot> {
         self.spots.iter().find(|spot| spot.region == *region && spot.endpoint == *endpoint)
+    }
+
+    /// Returns the endpoints that a region's clients get.
+    ///
+    /// That is its route, with the usual answer for each address family that the route lacks.
+    pub fn answer_for<'a>(
+        &'a self,
+        region: &RegionName,
+        selection: &'a Selection,
+        hosts: &'a Hosts,
+    ) -> BTreeSet<&'a EndpointName> {
+        let Some(route) = self.routes.get(region) else {
+            return selection.served.iter().map(|it| &it.endpoint).collect();
+        };
+        let missing = AddressFamily::ALL
+            .into_iter()
+            .filter(|family| !route.iter().any(|it| hosts.has(&it.address, *family)));
+        let usual = missing.flat_map(|family| selection.served_to(family, hosts));
+        route.iter().chain(usual).map(|it| &it.endpoint).collect()
+    }
+
+    /// Returns the regions whose clients get other endpoints than the usual ones.
+    pub fn rerouted_regions<'a>(
+        &'a self,
+        selection: &'a Selection,
+        hosts: &'a Hosts,
+    ) -> impl Iterator<Item = &'a RegionName> {
+        self.routes.keys().filter(|region| {
+            let usual = selection.served.iter().map(|it| &it.endpoint).collect();
+            self.answer_for(region, selection, hosts) != usual
+        })
     }
 }
 

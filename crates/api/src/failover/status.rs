@@ -222,7 +222,11 @@ fn line(view: &View, status: &ServiceStatus, orders: &[&Override]) -> pb::Servic
         counted: Some(counted(status, orders)),
         placement: reported_placement(view, status).map(|placed| placed.to_proto()),
         fault: status.guidance.fault.as_deref().map(holdfast_wire::Convert::to_proto),
-        rerouted: status.rerouting.routes.keys().map(ToString::to_string).collect(),
+        rerouted: status
+            .rerouting
+            .rerouted_regions(&status.selection, &status.hosts)
+            .map(ToString::to_string)
+            .collect(),
         family: status.selection.family.as_deref().map(holdfast_wire::Convert::to_proto),
         failing_family: failing.map(|family| family.to_proto()),
         unresolved: unresolved.map(ToString::to_string).collect(),

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use holdfast_failover::region_health::{RegionSight, Sight};
 use holdfast_failover::reroute::{BlindSpot, FEWEST_OBSERVERS, SpotPhase};
 use holdfast_failover::status::ServiceStatus;
-use holdfast_types::id::RegionName;
+use holdfast_types::id::{EndpointName, RegionName};
 use holdfast_types::time::Timestamp;
 
 use super::{Reason, ago, remaining};
@@ -35,8 +35,9 @@ pub fn by_region(status: &ServiceStatus) -> Option<Reason> {
 /// Explains each route, each brake that holds one back, and each blind spot.
 pub(super) fn reasons(view: &View, status: &ServiceStatus, now: Timestamp) -> Vec<Reason> {
     let (id, rerouting) = (&status.spec.id, &status.rerouting);
-    let routes = rerouting.routes.iter().map(|(region, route)| {
-        let names: Vec<&str> = route.iter().map(|one| one.endpoint.as_str()).collect();
+    let routes = rerouting.rerouted_regions(&status.selection, &status.hosts).map(|region| {
+        let answer = rerouting.answer_for(region, &status.selection, &status.hosts);
+        let names: Vec<&str> = answer.into_iter().map(EndpointName::as_str).collect();
         let text = format!("clients of region {region} get {} instead", names.join(", "));
         Reason::new("reroute", "in_force", text).fact("region", region)
     });

@@ -5,7 +5,6 @@ use alloc::vec::Vec;
 
 use holdfast_failover::reroute::SpotPhase;
 use holdfast_types::id::{EndpointName, RegionName};
-use holdfast_types::spec::AddressFamily;
 
 use crate::ServiceState;
 
@@ -37,15 +36,8 @@ impl RouteChange {
 }
 
 impl ServiceState {
-    /// Returns a region's route, with the usual answer for each address family that it lacks.
     fn endpoints_for_region(&self, region: &RegionName) -> BTreeSet<EndpointName> {
-        let Some(route) = self.rerouting.routes.get(region) else {
-            return self.selection.served.iter().map(|it| it.endpoint.clone()).collect();
-        };
-        let missing = AddressFamily::ALL
-            .into_iter()
-            .filter(|family| !route.iter().any(|it| self.hosts.has(&it.address, *family)));
-        let usual = missing.flat_map(|family| self.selection.served_to(family, &self.hosts));
-        route.iter().chain(usual).map(|it| it.endpoint.clone()).collect()
+        let answer = self.rerouting.answer_for(region, &self.selection, &self.hosts);
+        answer.into_iter().cloned().collect()
     }
 }
