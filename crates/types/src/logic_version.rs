@@ -291,3 +291,5 @@ pub const MUTING_RECORDS: u32 = 19;
 pub const FAMILY_RECORDS: u32 = 19;
 /// A rerouted region gets a substitute for each address family that it cannot reach.
 pub const FAMILY_ROUTES: u32 = 19;
+/// `ServiceDegraded` fires while the clients of a rerouted region get an endpoint that they cannot reach.
+pub const REROUTE_ALERTS: u32 = 19;

@@ -433,6 +433,11 @@ fn what_is_degraded(view: &View, key: &AlertKey, service: &str, part: &str) -> S
         let why = failing.map_or_else(|| format!("check {name} fails"), FailingCheck::describe);
         return format!("{service} is degraded: {why}");
     }
+    if let Some(region) = part.strip_prefix("unreachable:") {
+        return format!(
+            "clients of {service} in region {region} get an endpoint that they cannot reach"
+        );
+    }
     match part {
         "capacity" => match status.and_then(|status| status.shortage()) {
             Some(percent) => format!("{service} has capacity for only {percent}% of its traffic"),

@@ -63,6 +63,28 @@ pub(crate) fn sights_on(
     sights(spec.failures_needed(), counted.iter().map(|(tally, opinions)| (tally, &opinions[..])))
 }
 
+impl ServiceState {
+    /// Returns the regions whose clients get an unreachable endpoint, or a substitute that is down.
+    pub(crate) fn unserved_regions(&self) -> BTreeSet<&RegionName> {
+        let rerouting = &*self.rerouting;
+        let mut regions: BTreeSet<_> = rerouting.spots.iter().map(|it| &it.region).collect();
+        regions.retain(|region| {
+            let answer = rerouting.answer_for(region, &self.selection, &self.hosts);
+            let mut spots = rerouting.spots.iter().filter(|it| it.region == **region);
+            spots.any(|it| {
+                it.phase == SpotPhase::Blind
+                    && answer.contains(&it.endpoint)
+                    && self.verdict_of(&it.endpoint) == Verdict::Up
+            })
+        });
+        let failed = rerouting.routes.iter().filter(|(_, route)| {
+            route.iter().any(|it| self.verdict_of(&it.endpoint) == Verdict::Down)
+        });
+        regions.extend(failed.map(|(region, _)| region));
+        regions
+    }
+}
+
 impl State {
     /// Updates the rerouting of a service that was just decided.
     pub(super) fn settle_routes(

@@ -29,7 +29,9 @@ pub(super) fn own_causes(
         // Diverging data is worse than a missing standby.
         F::ServiceDegraded if labels.get("cause") == "several_primaries" => &[],
         // A lost spare explains none of these.
-        F::ServiceDegraded if ["check", "capacity", "observers"].contains(&labels.get("cause")) => {
+        F::ServiceDegraded
+            if ["check", "capacity", "observers", "unreachable"].contains(&labels.get("cause")) =>
+        {
             &[F::ServiceDown]
         }
         F::EndpointDown | F::PoolDown | F::ServiceDegraded => &[F::ServiceDown, F::RedundancyLost],

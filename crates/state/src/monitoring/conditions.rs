@@ -12,6 +12,7 @@ use core::time::Duration;
 
 use holdfast_failover::decision::{Basis, BlockReason};
 use holdfast_failover::delivery::LagCause;
+use holdfast_failover::intent::IntentEffect;
 use holdfast_failover::outages::Outage;
 use holdfast_failover::overrides::{Order, Override, Pause};
 use holdfast_failover::pauses::PausedPart;
@@ -25,7 +26,9 @@ use holdfast_ops::resource::alert_rules;
 use holdfast_types::id::{
     AgentId, EndpointName, IncidentId, RegionName, ResourceName, RunId, ServiceId,
 };
-use holdfast_types::logic_version::{EARLY_WARNINGS, OVERRIDE_RECORDS, REDUNDANCY_BY_LOCATION};
+use holdfast_types::logic_version::{
+    EARLY_WARNINGS, OVERRIDE_RECORDS, REDUNDANCY_BY_LOCATION, REROUTE_ALERTS,
+};
 use holdfast_types::spec::{AddressFamily, Mode, Pool, Service};
 use holdfast_types::time::Timestamp;
 use holdfast_types::zone::copied::Problem;
@@ -283,6 +286,12 @@ impl ServiceConditions<'_> {
         if lacks_observers(self.data, &service.spec) {
             self.holds(family, "observers", &[("cause", "observers")]);
         }
+        if self.data.logic_version >= REROUTE_ALERTS {
+            for region in service.unserved_regions() {
+                let labels = [("cause", "unreachable"), ("client_region", region.as_str())];
+                self.holds(family, &format!("unreachable:{region}"), &labels);
+            }
+        }
     }
 
     /// Raises an alert for each overdue provider, unless its records are kept on purpose.
@@ -325,7 +334,7 @@ impl ServiceConditions<'_> {
         }
         let (mut up, mut down) = (Vec::new(), 0_usize);
         for (pool, endpoint) in service.spec.endpoints() {
-            match self.verdict(&endpoint.name) {
+            match service.verdict_of(&endpoint.name) {
                 Verdict::Up => up.push(&endpoint.name),
                 Verdict::Unknown => {}
                 Verdict::Down => {
@@ -389,7 +398,11 @@ impl ServiceConditions<'_> {
             }
             let family = match selection.basis {
                 Basis::Healthy | Basis::Spill if was_better => AlertFamily::FailedOver,
-                _ if failed_beside_drain => AlertFamily::FailedOver,
+                Basis::Ordered
+                    if failed_beside_drain || was_better && self.picks_pool_by_health() =>
+                {
+                    AlertFamily::FailedOver
+                }
                 _ if continues || is_preferred_pool_lost(service, pool) => AlertFamily::FailedOver,
                 _ => AlertFamily::PoolDown,
             };
@@ -403,6 +416,15 @@ impl ServiceConditions<'_> {
         if up > 0 && up < down {
             self.holds(AlertFamily::ServiceDegraded, "", &[]);
         }
+    }
+
+    /// Returns `true` if overrides at most keep traffic away from pools, and none chooses one.
+    fn picks_pool_by_health(&self) -> bool {
+        let guidance = &self.service.guidance;
+        self.data.logic_version >= OVERRIDE_RECORDS
+            && !self.is_moved_manually
+            && guidance.placement.is_none()
+            && !guidance.intents.iter().any(|it| it.has_active_effect(IntentEffect::Prefer))
     }
 
     /// Returns `true` if traffic has left a pool by itself because its healthy rest is drained.
@@ -457,6 +479,9 @@ impl ServiceConditions<'_> {
         }
         let mut own = pool.clone();
         own.endpoints.retain(|one| service.hosts.has(&one.address, answer.family));
+        if self.data.logic_version >= OVERRIDE_RECORDS {
+            own.endpoints.retain(|one| !self.is_drained(pool, &one.name, orders));
+        }
         if let (0, 1..) = self.count(&own, orders) {
             let name = pool.name.as_str();
             let region = pool.region.as_ref().map_or("", RegionName::as_str);
@@ -490,10 +515,6 @@ impl ServiceConditions<'_> {
         self.service.spec.failover.mode == Mode::Observe
             && states().any(|state| state.expected_down)
             && states().all(|state| state.never_up)
-    }
-
-    fn verdict(&self, endpoint: &EndpointName) -> Verdict {
-        self.service.endpoints.get(endpoint).map_or(Verdict::Unknown, |state| state.verdict)
     }
 
     /// Adds a condition of the service, or of a part of it.

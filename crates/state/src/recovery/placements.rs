@@ -345,7 +345,7 @@ fn suffice(pool: &Pool, counts: impl Fn(&Endpoint) -> bool) -> bool {
 }
 
 impl ServiceState {
-    fn verdict_of(&self, endpoint: &EndpointName) -> Verdict {
+    pub(crate) fn verdict_of(&self, endpoint: &EndpointName) -> Verdict {
         self.endpoints.get(endpoint).map_or(Verdict::Unknown, |state| state.verdict)
     }
 
