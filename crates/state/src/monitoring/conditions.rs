@@ -10,9 +10,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use core::time::Duration;
 
-use holdfast_failover::decision::{Basis, BlockReason};
+use holdfast_failover::decision::{Basis, BlockReason, Cause};
 use holdfast_failover::delivery::LagCause;
-use holdfast_failover::intent::IntentEffect;
 use holdfast_failover::outages::Outage;
 use holdfast_failover::overrides::{Order, Override, Pause};
 use holdfast_failover::pauses::PausedPart;
@@ -388,21 +387,17 @@ impl ServiceConditions<'_> {
                     .filter_map(|it| service.endpoints.get(&it.name))
                     .any(|it| it.is_down_or_ejected());
             let was_better = pool.priority < serving.priority;
-            let has_min_up = living >= usize::from(pool.min_up);
-            let failed_beside_drain = was_better
-                && has_min_up
+            let failed_beside_override = was_better
                 && selection.basis == Basis::Ordered
-                && self.is_short_without_drained(pool, orders);
-            if (failed == 0 && !continues) || has_min_up && !failed_beside_drain {
+                && self.was_left_after_failure(pool);
+            let is_short = living < usize::from(pool.min_up)
+                || failed_beside_override && self.is_short_without_drained(pool, orders);
+            if (failed == 0 && !continues) || !is_short {
                 continue;
             }
             let family = match selection.basis {
                 Basis::Healthy | Basis::Spill if was_better => AlertFamily::FailedOver,
-                Basis::Ordered
-                    if failed_beside_drain || was_better && self.picks_pool_by_health() =>
-                {
-                    AlertFamily::FailedOver
-                }
+                Basis::Ordered if failed_beside_override => AlertFamily::FailedOver,
                 _ if continues || is_preferred_pool_lost(service, pool) => AlertFamily::FailedOver,
                 _ => AlertFamily::PoolDown,
             };
@@ -418,26 +413,26 @@ impl ServiceConditions<'_> {
         }
     }
 
-    /// Returns `true` if overrides at most keep traffic away from pools, and none chooses one.
-    fn picks_pool_by_health(&self) -> bool {
-        let guidance = &self.service.guidance;
+    /// Returns `true` if a failure, rather than an override, has moved clients off a pool.
+    fn was_left_after_failure(&self, pool: &Pool) -> bool {
+        let last_move = self.service.guidance.last_move.as_deref();
+        let has_just_failed = last_move
+            .is_some_and(|it| it.cause == Cause::Failed && it.from.as_ref() == Some(&pool.name));
         self.data.logic_version >= OVERRIDE_RECORDS
-            && !self.is_moved_manually
-            && guidance.placement.is_none()
-            && !guidance.intents.iter().any(|it| it.has_active_effect(IntentEffect::Prefer))
+            && (has_just_failed || self.is_firing(AlertFamily::FailedOver, pool.name.as_str()))
     }
 
-    /// Returns `true` if traffic has left a pool by itself because its healthy rest is drained.
+    /// Returns `true` if failures have left too few endpoints of a pool that are not drained.
     fn is_short_without_drained(&self, pool: &Pool, orders: &[&Override]) -> bool {
+        let (living, failed) = self.count(&self.without_drained(pool, orders), orders);
+        let min_up = usize::from(pool.min_up);
+        living < min_up && living + failed >= min_up
+    }
+
+    fn without_drained(&self, pool: &Pool, orders: &[&Override]) -> Pool {
         let mut rest = pool.clone();
         rest.endpoints.retain(|endpoint| !self.is_drained(pool, &endpoint.name, orders));
-        let (living, failed) = self.count(&rest, orders);
-        let min_up = usize::from(pool.min_up);
-        self.data.logic_version >= OVERRIDE_RECORDS
-            && (!self.is_moved_manually
-                || self.is_firing_during_manual_move(AlertFamily::FailedOver, pool.name.as_str()))
-            && living < min_up
-            && living + failed >= min_up
+        rest
     }
 
     fn is_drained(&self, pool: &Pool, endpoint: &EndpointName, orders: &[&Override]) -> bool {
@@ -452,12 +447,12 @@ impl ServiceConditions<'_> {
     ///
     /// Confirming an automatic failover by hand repairs nothing, so it must not resolve the alert.
     fn is_firing_during_manual_move(&self, family: AlertFamily, part: &str) -> bool {
-        self.is_moved_manually
-            && self
-                .data
-                .alerts
-                .get(&self.service_alert_key(family, part))
-                .is_some_and(|alert| alert.is_firing())
+        self.is_moved_manually && self.is_firing(family, part)
+    }
+
+    fn is_firing(&self, family: AlertFamily, part: &str) -> bool {
+        let alert = self.data.alerts.get(&self.service_alert_key(family, part));
+        alert.is_some_and(|alert| alert.is_firing())
     }
 
     fn service_alert_key(&self, family: AlertFamily, part: &str) -> AlertKey {
@@ -472,16 +467,13 @@ impl ServiceConditions<'_> {
     fn judge_family(&mut self, pool: &Pool, orders: &[&Override]) {
         let service = self.service;
         let Some(answer) = service.selection.family.as_ref() else { return };
-        let has_drained_standby =
-            self.data.logic_version >= OVERRIDE_RECORDS && answer.basis == Basis::Ordered;
+        let was_left = self.was_left_after_failure(pool);
+        let has_drained_standby = was_left && answer.basis == Basis::Ordered;
         if answer.pool.is_none() && !has_drained_standby {
             return;
         }
-        let mut own = pool.clone();
+        let mut own = if was_left { self.without_drained(pool, orders) } else { pool.clone() };
         own.endpoints.retain(|one| service.hosts.has(&one.address, answer.family));
-        if self.data.logic_version >= OVERRIDE_RECORDS {
-            own.endpoints.retain(|one| !self.is_drained(pool, &one.name, orders));
-        }
         if let (0, 1..) = self.count(&own, orders) {
             let name = pool.name.as_str();
             let region = pool.region.as_ref().map_or("", RegionName::as_str);
