@@ -68,6 +68,7 @@ impl Certificate {
     }
 
     /// A client of this protocol. It offers one cipher suite, so that all servers do the same work.
+    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) fn client(&self, alpn: &[u8]) -> Result<Arc<ClientConfig>> {
         let mut provider = rustls::crypto::ring::default_provider();
         provider.cipher_suites = vec![rustls::crypto::ring::cipher_suite::TLS13_AES_128_GCM_SHA256];

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 
 use anyhow::{Result, bail};
 use parking_lot::Mutex;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 /// Where ports are looked for.
 const RANGE: std::ops::Range<u16> = 12_000..30_000;

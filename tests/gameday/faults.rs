@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::Result;
 use holdfast_tests::lab::Host;
 use holdfast_tests::poll;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 use tokio::time::Instant;
 

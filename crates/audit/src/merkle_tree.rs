@@ -109,11 +109,11 @@ impl Blocks {
         let last = *hashes.last().expect("a block has records");
         self.whole.push(Block { root: root_over(hashes), last });
         if self.whole.len() == MOST_BLOCKS {
-            let joined = |pair: &[Block]| Block {
+            let joined = |pair: &[Block; 2]| Block {
                 root: merkle::root(pair.iter().map(|block| block.root)),
                 last: pair[1].last,
             };
-            self.whole = self.whole.chunks_exact(2).map(joined).collect();
+            self.whole = self.whole.as_chunks().0.iter().map(joined).collect();
             self.size *= 2;
         }
     }

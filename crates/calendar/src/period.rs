@@ -71,7 +71,7 @@ impl CalendarPeriod {
 
     fn from_day(unit: CalendarUnit, first_day: Date, zone: TimeZone) -> Option<Self> {
         let begin = |day: Date| {
-            let moment = day.to_zoned(zone.clone()).ok()?.timestamp();
+            let moment = day.to_zoned_datetime(zone.clone()).ok()?.timestamp();
             u64::try_from(moment.as_millisecond()).ok().map(Timestamp)
         };
         let next = first_day.checked_add(length(unit)).ok()?;

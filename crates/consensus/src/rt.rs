@@ -14,8 +14,8 @@ use std::time::Duration;
 
 use openraft_rt::{AsyncRuntime, OptionalSend};
 use openraft_rt_tokio::TokioRuntime;
-use rand_openraft::SeedableRng as _;
-use rand_openraft::rngs::SmallRng;
+use rand::SeedableRng as _;
+use rand::rngs::SmallRng;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 use crate::scope::GroupScope;
@@ -73,7 +73,7 @@ pub(crate) fn draw() -> u64 {
             SEED.set(Some(seed));
             mix(seed)
         }
-        None => rand_openraft::random(),
+        None => rand::random(),
     }
 }
 
@@ -166,7 +166,7 @@ impl AsyncRuntime for Rt {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rand_openraft::Rng as _;
+    use rand::Rng as _;
 
     fn run(seed: u64) -> Vec<u64> {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("a runtime");

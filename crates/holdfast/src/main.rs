@@ -44,6 +44,7 @@ fn validate(config: &str, file: &std::path::Path) -> Result<(), String> {
     holdfast_agent::AgentConfig::parse(config, file).map(drop).map_err(|error| error.to_string())
 }
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn main() -> ExitCode {
     if let Some(commit) = option_env!("HOLDFAST_COMMIT") {
         holdfast_host::build_info::set_commit(commit);

@@ -85,7 +85,7 @@ impl Proxies {
 }
 
 fn matched(url: &str, no_proxy: &str, server: &Uri) -> Option<Proxy> {
-    let found = Matcher::builder().all(url).no(no_proxy).build().intercept(server)?;
+    let found = Matcher::builder().all(url).no(no_proxy).build_lossy().intercept(server)?;
     let origin = Origin::parse(&found.uri().to_string()).ok()?;
     Some(Proxy { origin, authorization: found.basic_auth().cloned() })
 }

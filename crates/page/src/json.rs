@@ -164,7 +164,7 @@ impl Written<'_> {
     fn affected(&self, ids: &[String]) -> Vec<Value> {
         let groups = self.page.groups.iter();
         let components = groups.flat_map(|group| {
-            let group_id = Some(group.id.as_str()).filter(|_| !group.name.is_empty());
+            let group_id = (!group.name.is_empty()).then_some(group.id.as_str());
             (1_usize..).zip(&group.components).map(move |(place, one)| (one, place, group_id))
         });
         let affected = components.filter(|(one, _, _)| ids.contains(&one.id));

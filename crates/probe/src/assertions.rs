@@ -108,7 +108,7 @@ pub(crate) fn objection(
     let offender = if needs_all {
         values.iter().find(|value| !passes(value))
     } else {
-        Some(first).filter(|_| !values.iter().any(|value| passes(value)))
+        (!values.iter().any(|value| passes(value))).then_some(first)
     };
     Ok(offender.map(|value| {
         let is_text = operator.is_numeric() && number(value).is_none();

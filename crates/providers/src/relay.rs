@@ -40,7 +40,7 @@ const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 pub enum RelayError {
     /// The request cannot be encoded.
     #[error("{0}")]
-    Encode(postcard::Error),
+    Encode(postcard::SerializerError<Infallible, Infallible>),
     /// The agent is unreachable, or refused the request.
     #[error("{0}")]
     Transport(Box<dyn std::error::Error + Send + Sync>),
@@ -103,7 +103,7 @@ impl Request {
 pub async fn serve_relayed_request(provider: &dyn Provider, request: &[u8]) -> Option<Vec<u8>> {
     let request: Request = postcard::from_bytes(request).ok()?;
     let result = request.execute(provider).await;
-    beside_other_tasks(|| postcard::to_allocvec(&result).ok())
+    beside_other_tasks(|| postcard::to_vec(&result).ok())
 }
 
 /// A provider that is reached directly or through a relay, whichever works.
@@ -220,7 +220,7 @@ impl<'a> Router<'a> {
         let failed = |why: &dyn fmt::Display| {
             Failure::unavailable(format!("agent {agent} did not relay the request: {why}"))
         };
-        let request = postcard::to_allocvec(&request).map_err(|error| failed(&error))?;
+        let request = postcard::to_vec(&request).map_err(|error| failed(&error))?;
         let response = self.relays.send(agent, request).await.map_err(|why| failed(&why))?;
         beside_other_tasks(|| postcard::from_bytes(&response)).map_err(|error| failed(&error))?
     }

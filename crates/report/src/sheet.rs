@@ -94,7 +94,7 @@ fn percent(share: i64) -> String {
 pub(crate) fn local(at: Timestamp, zone: &TimeZone) -> String {
     let moment = i64::try_from(at.0).ok().and_then(|ms| jiff::Timestamp::from_millisecond(ms).ok());
     let shown = |moment: jiff::Timestamp| {
-        moment.to_zoned(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %:z").to_string()
+        moment.to_zoned_datetime(zone.clone()).strftime("%Y-%m-%d %H:%M:%S %:z").to_string()
     };
     moment.map_or_else(|| at.to_string(), shown)
 }

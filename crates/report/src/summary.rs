@@ -126,9 +126,10 @@ fn length(value: u64, longest: u64) -> u64 {
 /// Returns the days of the whole period in its time zone, each with its date.
 fn days(periods: &Periods) -> impl Iterator<Item = (String, Span)> {
     let first = jiff::Timestamp::from_millisecond(periods.present.from.0.cast_signed()).ok();
-    let first = first.map(|at| at.to_zoned(periods.zone.clone()));
-    let next = |day: &jiff::Zoned| day.checked_add(1.day()).ok()?.start_of_day().ok();
-    let at = |day: &jiff::Zoned| Timestamp(day.timestamp().as_millisecond().cast_unsigned());
+    let first = first.map(|at| at.to_zoned_datetime(periods.zone.clone()));
+    let next = |day: &jiff::ZonedDateTime| day.checked_add(1.day()).ok()?.start_of_day().ok();
+    let at =
+        |day: &jiff::ZonedDateTime| Timestamp(day.timestamp().as_millisecond().cast_unsigned());
     let days = std::iter::successors(first, next).map_while(move |day| {
         Some((day.date().to_string(), Span { from: at(&day), until: at(&next(&day)?) }))
     });

@@ -92,19 +92,37 @@ macro_rules! label {
     };
 }
 
-label!(/// Name of an agent, unique in its cluster.
-    AgentName, "agent name");
-label!(/// Name of a region: a failure domain whose agents vote together.
-    RegionName, "region name");
-label!(/// Name of a pool, unique in its service.
-    PoolName, "pool name");
-label!(/// Name of an endpoint, unique in its service (over all pools).
-    EndpointName, "endpoint name");
-label!(/// Name of a check, unique in its service.
-    CheckName, "check name");
+label!(
+    /// Name of an agent, unique in its cluster.
+    AgentName,
+    "agent name"
+);
+label!(
+    /// Name of a region: a failure domain whose agents vote together.
+    RegionName,
+    "region name"
+);
+label!(
+    /// Name of a pool, unique in its service.
+    PoolName,
+    "pool name"
+);
+label!(
+    /// Name of an endpoint, unique in its service (over all pools).
+    EndpointName,
+    "endpoint name"
+);
+label!(
+    /// Name of a check, unique in its service.
+    CheckName,
+    "check name"
+);
 
-label!(/// Name of a resource, unique in its kind.
-    ResourceName, "name");
+label!(
+    /// Name of a resource, unique in its kind.
+    ResourceName,
+    "name"
+);
 
 macro_rules! number {
     ($(#[$doc:meta])* $type:ident, $inner:ty) => {
@@ -120,29 +138,56 @@ macro_rules! number {
     };
 }
 
-number!(/// Id of an agent, which is never reused.
+number!(
+    /// Id of an agent, which is never reused.
     ///
     /// An agent that lost its data directory returns under a new id.
-    AgentId, u64);
-number!(/// Id of a Raft group.
-    GroupId, u32);
-number!(/// Epoch of a service's answer: the log index of the entry that last changed it.
+    AgentId,
+    u64
+);
+number!(
+    /// Id of a Raft group.
+    GroupId,
+    u32
+);
+number!(
+    /// Epoch of a service's answer: the log index of the entry that last changed it.
     ///
     /// It grows with every change and is never used again, even if the service is deleted and
     /// declared again.
-    Epoch, u64);
-number!(/// Id of an override: the log index of the entry that set it.
-    OverrideId, u64);
-number!(/// Id of an incident: the log index of the entry that opened it.
-    IncidentId, u64);
-number!(/// Id of a run of a recovery plan, counted from 1.
-    RunId, u64);
-number!(/// Id of a change from outside: the log index of the entry that reported its begin.
-    ChangeId, u64);
-number!(/// Id of a call of a hook; each call has the next number.
-    CallId, u64);
-number!(/// Random number that an agent draws at each process start.
-    BootId, u64);
+    Epoch,
+    u64
+);
+number!(
+    /// Id of an override: the log index of the entry that set it.
+    OverrideId,
+    u64
+);
+number!(
+    /// Id of an incident: the log index of the entry that opened it.
+    IncidentId,
+    u64
+);
+number!(
+    /// Id of a run of a recovery plan, counted from 1.
+    RunId,
+    u64
+);
+number!(
+    /// Id of a change from outside: the log index of the entry that reported its begin.
+    ChangeId,
+    u64
+);
+number!(
+    /// Id of a call of a hook; each call has the next number.
+    CallId,
+    u64
+);
+number!(
+    /// Random number that an agent draws at each process start.
+    BootId,
+    u64
+);
 
 impl GroupId {
     /// The group of which every agent is a member.

@@ -25,7 +25,9 @@ mod tests;
 
 use alloc::vec::Vec;
 use core::cell::Cell;
+use core::convert::Infallible;
 
+use postcard::BufferFull;
 use postcard::ser_flavors::Flavor;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
@@ -156,11 +158,11 @@ pub fn encode_whole<T: Serialize + ?Sized>(value: &T, version: u32) -> Encoded {
 #[inline(never)]
 fn encode_in<T: Serialize + ?Sized>(value: &T, context: &Context) -> Encoded {
     let output = Buffer { bytes: Vec::with_capacity(FIRST_BYTES), probes: false };
-    let mut serializer = postcard::Serializer { output };
+    let mut serializer = postcard::Serializer::from_flavor(output);
     value
         .serialize(Writer::new(&mut serializer, context))
         .expect("plain data of bounded depth always encodes");
-    let Buffer { bytes, .. } = serializer.output;
+    let bytes = serializer.finalize().expect("a buffer needs no finalising");
     let Context { newest, beyond, lost, unlisted, .. } = context;
     let (version, unlisted) = (newest.get(), unlisted.get());
     Encoded { bytes, version, beyond: beyond.get(), lost: lost.get(), unlisted }
@@ -174,7 +176,7 @@ fn encode_in<T: Serialize + ?Sized>(value: &T, context: &Context) -> Encoded {
 fn version_of_empty<T: Serialize + ?Sized>(value: &T) -> Option<u32> {
     let context = Context::new(u32::MAX, Pass::Probe);
     let output = Buffer { bytes: Vec::new(), probes: true };
-    let mut serializer = postcard::Serializer { output };
+    let mut serializer = postcard::Serializer::from_flavor(output);
     // The first byte that is not zero ends the attempt.
     let written = value.serialize(Writer::new(&mut serializer, &context));
     written.is_ok().then(|| context.newest.get())
@@ -255,8 +257,10 @@ struct Buffer {
 
 impl Flavor for Buffer {
     type Output = Vec<u8>;
+    type PushError = BufferFull;
+    type FinalizeError = Infallible;
 
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
         if self.probes {
             return self.try_extend(&[byte]);
         }
@@ -264,7 +268,7 @@ impl Flavor for Buffer {
         Ok(())
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), BufferFull> {
         if !self.probes {
             match bytes {
                 // Most numbers and lengths have one byte.
@@ -274,10 +278,10 @@ impl Flavor for Buffer {
             return Ok(());
         }
         let is_empty = bytes.iter().all(|byte| *byte == 0);
-        if is_empty { Ok(()) } else { Err(postcard::Error::SerializeBufferFull) }
+        if is_empty { Ok(()) } else { Err(BufferFull) }
     }
 
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
+    fn finalize(self) -> Result<Vec<u8>, Infallible> {
         Ok(self.bytes)
     }
 }

@@ -380,6 +380,7 @@ fn parameters(
 }
 
 /// A random serial of 127 bits: positive, as RFC 5280 4.1.2.2 asks.
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn serial() -> Result<SerialNumber, CaError> {
     let mut bytes = [0; 16];
     rustls::crypto::ring::default_provider()

@@ -17,7 +17,7 @@ use holdfast_tests::cluster::LIMIT;
 use holdfast_tests::manifest::ZONE;
 use holdfast_tests::scenario::NAME;
 use holdfast_tests::{Scene, poll, scenario};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 const QUERIES: &str = "holdfast_dns_queries_total";

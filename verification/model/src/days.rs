@@ -26,7 +26,7 @@
 
 use std::fmt;
 
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::swarm::{Offer, ProbeTiming};

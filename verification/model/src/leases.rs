@@ -10,7 +10,7 @@ use holdfast_failover::writer_lease::{
     Authorization, LeaseHolder, LeaseWatch, RenewalLog, held_for, renew_every,
 };
 use holdfast_state::Command;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::observing::micros;
 use crate::world::{Due, Step, World, id_of};

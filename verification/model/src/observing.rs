@@ -16,7 +16,7 @@ use holdfast_failover::sampler::Sampler;
 use holdfast_failover::stagger::Stagger;
 use holdfast_state::Command;
 use holdfast_types::{BootId, EndpointName, Timestamp};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::net::Meets;
 use crate::swarm::ProbeTiming;

@@ -15,7 +15,7 @@ use holdfast_failover::overrides::Order;
 use holdfast_state::cluster::membership::Member;
 use holdfast_state::{Actor, Command, Entry, State, View};
 use holdfast_types::GroupId;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::catalogue::{named, region_name};
 use crate::leases::Lease;

@@ -9,7 +9,7 @@ use holdfast_failover::answer::{AnswerData, Code, Kind, answer};
 use holdfast_failover::answers::Answers;
 use holdfast_failover::steer::Client;
 use holdfast_types::spec::{Address, RecordData};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::catalogue::apex;
 use crate::observing::micros;

@@ -2,7 +2,7 @@
 //!
 //! One world takes a fault each minute, at a random moment of the interval, and recovers from it.
 
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::run::TICK;

@@ -12,7 +12,7 @@ use holdfast_failover::observation::Report;
 use holdfast_failover::sample::Sample;
 use holdfast_state::{Command, State, View};
 use holdfast_types::{AgentId, Timestamp};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use crate::catalogue::Catalogue;

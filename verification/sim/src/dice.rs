@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_types::seam::Entropy;
 use holdfast_types::stored;
 use parking_lot::Mutex;
-use rand::{Rng as _, RngCore as _, SeedableRng as _};
+use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 /// One stream of chance.

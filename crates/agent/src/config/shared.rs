@@ -93,7 +93,7 @@ impl SharedConfig {
             // Two agents of one machine cannot share a port.
             let ip = match Some(address.ip()) == own {
                 true => Some(new).filter(|new| Some(*new) != own)?,
-                false => Some(address.ip()).filter(|_| is_everywhere && Some(new) != own)?,
+                false => (is_everywhere && Some(new) != own).then_some(address.ip())?,
             };
             Some(Value::from(SocketAddr::new(ip, address.port()).to_string()))
         };

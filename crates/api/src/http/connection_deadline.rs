@@ -160,7 +160,7 @@ mod tests {
         let mut guest = DeadlineStream::new(Box::new(ours));
         let (stay, begun) = (guest.stay(), Instant::now());
         let dripping = async {
-            for second in 0.. {
+            for second in 0..=u64::MAX {
                 if known_after == Some(second) {
                     stay.prolong();
                 }

@@ -64,6 +64,7 @@ impl Batches {
     }
 
     /// Writes a change, and waits for its answer.
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     pub(super) async fn write(&self, change: Blob) -> Written {
         if let Some(answer) = self.wait(&change) {
             return answer.await.unwrap_or(Err(RaftError::Fatal(Fatal::Stopped)));

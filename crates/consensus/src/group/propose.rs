@@ -120,6 +120,7 @@ impl Proposer {
     }
 
     /// Writes an entry. Small changes of people and programs share batches, and the group's own never wait for others.
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn write(&self, sender: ActorKind, entry: Blob) -> Written {
         let shares = matches!(sender, ActorKind::Person | ActorKind::Workload);
         if shares && entry.0.len() <= Batches::LONGEST {

@@ -13,7 +13,7 @@ use openraft::entry::RaftEntry as _;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
 use openraft::type_config::TypeConfigExt as _;
 use openraft::vote::RaftLeaderId as _;
-use redb::{Database, StorageBackend};
+use redb::{BackendError, Database, StorageBackend};
 
 use super::engine::Engine;
 use super::journal::Journal;
@@ -126,17 +126,17 @@ fn put(image: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
 }
 
 impl StorageBackend for Disk {
-    fn len(&self) -> Result<u64> {
+    fn len(&self) -> std::result::Result<u64, BackendError> {
         Ok(self.device().current[self.1].len() as u64)
     }
-    fn read(&self, offset: u64, out: &mut [u8]) -> Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> std::result::Result<(), BackendError> {
         let device = self.device();
         let offset = usize::try_from(offset).expect("small");
         let bytes = device.current[self.1].get(offset..offset + out.len());
         out.copy_from_slice(bytes.ok_or_else(|| Error::other("beyond the end"))?);
         Ok(())
     }
-    fn set_len(&self, len: u64) -> Result<()> {
+    fn set_len(&self, len: u64) -> std::result::Result<(), BackendError> {
         let mut device = self.device();
         device.step(None)?;
         // The length is metadata, which a journalling file system keeps in order.
@@ -145,14 +145,14 @@ impl StorageBackend for Disk {
         device.durable[self.1].resize(len, 0);
         Ok(())
     }
-    fn sync_data(&self) -> Result<()> {
+    fn sync_data(&self) -> std::result::Result<(), BackendError> {
         let mut device = self.device();
         device.step(None)?;
         device.durable[self.1] = device.current[self.1].clone();
         device.unsynced.retain(|(file, ..)| *file != self.1);
         Ok(())
     }
-    fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> std::result::Result<(), BackendError> {
         let mut device = self.device();
         device.step(Some((self.1, offset, data)))?;
         put(&mut device.current[self.1], offset, data);

@@ -57,9 +57,9 @@ pub(super) fn io_error(error: redb::Error) -> io::Error {
         {
             error
         }
-        redb::Error::DatabaseAlreadyOpen | redb::Error::UpgradeRequired(_) => {
-            io::Error::other(error)
-        }
+        redb::Error::DatabaseAlreadyOpen
+        | redb::Error::UpgradeRequired(_)
+        | redb::Error::Unsupported => io::Error::other(error),
         error => Unreadable::error(error.to_string()),
     }
 }

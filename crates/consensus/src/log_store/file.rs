@@ -1,7 +1,6 @@
 //! The file of a log: the engine's own, which takes [room that was kept back](crate::disk_reserve) where the disk is full.
 
 use std::fs::OpenOptions;
-use std::io::Result;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
 
@@ -26,11 +25,11 @@ impl LogFile {
         // After a failed sync, the cache has pages that the disk lacks. Where there is no such advice, nothing is lost.
         let _ = fadvise(&file, 0, None, Advice::DontNeed);
         let directory = path.parent().expect("a file lies in a directory").to_owned();
-        Ok(Self { file: FileBackend::new(file)?, directory })
+        Ok(Self { file: FileBackend::new(file), directory })
     }
 }
 
-type Locked<T> = std::result::Result<T, BackendError>;
+type Result<T> = std::result::Result<T, BackendError>;
 
 impl StorageBackend for LogFile {
     fn len(&self) -> Result<u64> {
@@ -42,7 +41,7 @@ impl StorageBackend for LogFile {
     }
 
     fn set_len(&self, len: u64) -> Result<()> {
-        disk_reserve::with(&self.directory, 0, || self.file.set_len(len))
+        Ok(disk_reserve::with(&self.directory, 0, || Ok(self.file.set_len(len)?))?)
     }
 
     fn sync_data(&self) -> Result<()> {
@@ -50,34 +49,35 @@ impl StorageBackend for LogFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> Result<()> {
-        disk_reserve::with(&self.directory, data.len() as u64, || self.file.write(offset, data))
+        let write = || Ok(self.file.write(offset, data)?);
+        Ok(disk_reserve::with(&self.directory, data.len() as u64, write)?)
     }
 
     fn close(&self) -> Result<()> {
         self.file.close()
     }
 
-    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn try_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
         self.file.try_lock_range(start, end)
     }
 
-    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn try_lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
         self.file.try_lock_shared_range(start, end)
     }
 
-    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<()> {
         self.file.lock_range(start, end)
     }
 
-    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn lock_shared_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<()> {
         self.file.lock_shared_range(start, end)
     }
 
-    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<()> {
+    fn unlock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<()> {
         self.file.unlock_range(start, end)
     }
 
-    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Locked<bool> {
+    fn query_lock_range(&self, start: Bound<u64>, end: Bound<u64>) -> Result<bool> {
         self.file.query_lock_range(start, end)
     }
 }

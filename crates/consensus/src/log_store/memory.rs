@@ -293,7 +293,7 @@ impl MemoryIo {
             return Ok(Some(inner.policy));
         };
         inner.life += 1;
-        let before: Vec<Job> = inner.pending.drain(..).collect();
+        let before: Vec<Job> = std::mem::take(&mut inner.pending);
         if lands {
             before.into_iter().chain([job]).for_each(|job| inner.durable.perform(job.write));
         }

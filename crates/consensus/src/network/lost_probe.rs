@@ -16,6 +16,7 @@ use crate::types::{LogId, Types};
 
 impl Peer {
     /// Sends `request`, or in its place an unanswered probe of a later entry.
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     pub(super) async fn append_or_repeat_probe(
         &mut self,
         request: AppendEntriesRequest<Types>,

@@ -230,6 +230,7 @@ pub(crate) struct Peer {
 
 impl Peer {
     /// Sends one append and waits for its reply.
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn append(
         &mut self,
         rpc: AppendEntriesRequest<Types>,
@@ -257,6 +258,7 @@ impl Peer {
         Ok(reply)
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft defines the error")]
     async fn ask(
         &self,
         kind: MessageKind,

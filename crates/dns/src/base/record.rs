@@ -90,9 +90,7 @@ fn declared(data: &RecordData) -> Option<RData> {
         RecordData::Mx { preference, exchange } => {
             RData::MX(MX::new(*preference, wire_name(exchange)?))
         }
-        RecordData::Txt(texts) => {
-            RData::TXT(TXT::from_bytes(texts.iter().map(Vec::as_slice).collect()))
-        }
+        RecordData::Txt(texts) => RData::TXT(TXT::try_new(texts.iter().map(Vec::as_slice)).ok()?),
         RecordData::Srv { priority, weight, port, target } => {
             RData::SRV(SRV::new(*priority, *weight, *port, wire_name(target)?))
         }

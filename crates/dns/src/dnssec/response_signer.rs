@@ -328,7 +328,7 @@ impl<'a> Writer<'a> {
             .then(|| expanded_from(self.answers, &zone.signer.name, owner))
             .flatten();
         let wild = encloser.as_ref().map(|encloser| [b"\x01*", &encloser[..]].concat());
-        let mut data: SmallVec<[&[u8]; USUAL_RECORDS]> =
+        let mut data: SmallVec<&[u8], USUAL_RECORDS> =
             set.iter().map(|record| self.parsed.data(record)).collect();
         let covered = wild.as_deref().unwrap_or(owner);
         let set = Set { covered, kind: first.kind, ttl: first.ttl, data: &mut data };

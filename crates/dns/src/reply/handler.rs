@@ -336,11 +336,11 @@ impl Handler {
             "hostname.bind" | "id.server" => self.settings.chaos.hostname.as_ref(),
             _ => None,
         };
-        let Some(text) = text.filter(|_| matches!(kind, RecordType::TXT | RecordType::ANY)) else {
+        let text = text.filter(|_| matches!(kind, RecordType::TXT | RecordType::ANY));
+        let Some(mut record) = text.and_then(|text| txt(query, text.as_bytes())) else {
             return Decision::bare(metadata, ResponseCode::Refused)
                 .because(ExtendedError::Prohibited);
         };
-        let mut record = txt(query, text.as_bytes());
         record.dns_class = DNSClass::CH;
         let mut decision = Decision::bare(metadata, ResponseCode::NoError);
         decision.metadata.authoritative = true;
@@ -424,8 +424,9 @@ fn reason(code: Code) -> Option<ExtendedError> {
     }
 }
 
-fn txt(query: &LowerQuery, text: &[u8]) -> Record {
-    Record::from_rdata(Name::from(query.name()), 0, RData::TXT(TXT::from_bytes(vec![text])))
+fn txt(query: &LowerQuery, text: &[u8]) -> Option<Record> {
+    let data = TXT::try_new([text].into_iter()).ok()?;
+    Some(Record::from_rdata(Name::from(query.name()), 0, RData::TXT(data)))
 }
 
 fn response_code(code: Code) -> ResponseCode {

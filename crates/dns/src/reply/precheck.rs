@@ -189,7 +189,7 @@ impl Scan<'_> {
             let name_end = self.cursor.at();
             let kind = self.cursor.u16()?;
             self.cursor.u16()?;
-            self.question = Some(ScannedQuestion { name_end, kind }).filter(|_| questions == 1);
+            self.question = (questions == 1).then_some(ScannedQuestion { name_end, kind });
         }
         for _ in 0..u32::from(self.count(3)) + u32::from(self.count(4)) {
             self.record(false)?;

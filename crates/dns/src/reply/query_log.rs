@@ -24,7 +24,7 @@ use hickory_proto::rr::RData;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
 use metrics::{Counter, counter};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde::Serialize;
 
 use crate::base::metric;

@@ -48,7 +48,7 @@ impl Batch {
     pub(crate) fn receive(&mut self, socket: BorrowedFd<'_>) -> io::Result<usize> {
         let mut vectors = [const { MaybeUninit::<libc::iovec>::uninit() }; BATCH];
         let mut headers = [const { MaybeUninit::<libc::mmsghdr>::uninit() }; BATCH];
-        let buffers = self.buffers.chunks_exact_mut(STRIDE);
+        let buffers = self.buffers.as_chunks_mut::<STRIDE>().0;
         let places = headers.iter_mut().zip(&mut vectors).zip(buffers).zip(&mut *self.addresses);
         for (((header, vector), buffer), address) in places {
             let base = buffer.as_mut_ptr().cast();

@@ -51,6 +51,7 @@ impl Certificate {
     }
 
     /// A TLS configuration that shows this certificate. QUIC takes TLS 1.3 only; the others 1.2 too.
+    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) fn server_config(self: &Arc<Self>, alpn: &[u8], quic: bool) -> ServerConfig {
         let all = rustls::ALL_VERSIONS;
         let versions = if quic { &[&rustls::version::TLS13] } else { all };
@@ -105,6 +106,7 @@ impl ResolvesServerCert for Certificate {
 }
 
 impl Pair {
+    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     fn certified(&self, cert: &Path, key: &Path) -> Result<CertifiedKey, DnsError> {
         let unusable = |problem: String| DnsError::Certificate {
             cert: cert.to_owned(),

@@ -144,7 +144,7 @@ impl UdpThread {
     /// Waits for a datagram at a socket that is well, for the end of a rest, or for a stop.
     fn wait(&self, health: &[Health]) {
         let readable = |socket| PollFd::from_borrowed_fd(socket, PollFlags::IN);
-        let mut waited: SmallVec<[PollFd<'_>; 8]> = SmallVec::new();
+        let mut waited: SmallVec<PollFd<'_>, 8> = SmallVec::new();
         waited.push(readable(self.wake.0.as_fd()));
         let mut most = LONGEST_WAIT;
         for (socket, health) in self.sockets.iter().zip(health) {

@@ -43,7 +43,7 @@ const RECORD_HEAD: usize = 12;
 #[derive(Debug)]
 pub(crate) struct Flat {
     kind: Kind,
-    bytes: SmallVec<[u8; USUAL_RECORD]>,
+    bytes: SmallVec<u8, USUAL_RECORD>,
     /// Where each record ends.
     ends: Box<[usize]>,
     /// The set's place among the name's, where the client decides.
@@ -61,12 +61,12 @@ impl Flat {
         for (data, _) in &set.records {
             let data = flat(data).filter(|_| data.kind() == kind)?;
             // Owner: a pointer to the question. Class: IN.
-            bytes.extend_from_slice(&[0xc0, HEADER as u8]);
-            bytes.extend_from_slice(&kind.0.to_be_bytes());
-            bytes.extend_from_slice(&[0, 1]);
-            bytes.extend_from_slice(&seconds(set.ttl).to_be_bytes());
-            bytes.extend_from_slice(&u16::try_from(data.len()).ok()?.to_be_bytes());
-            bytes.extend_from_slice(&data);
+            bytes.extend_from_slice_copy(&[0xc0, HEADER as u8]);
+            bytes.extend_from_slice_copy(&kind.0.to_be_bytes());
+            bytes.extend_from_slice_copy(&[0, 1]);
+            bytes.extend_from_slice_copy(&seconds(set.ttl).to_be_bytes());
+            bytes.extend_from_slice_copy(&u16::try_from(data.len()).ok()?.to_be_bytes());
+            bytes.extend_from_slice_copy(&data);
             ends.push(bytes.len());
         }
         let steered = steer::varies(set).then_some(place);

@@ -53,6 +53,7 @@ pub(crate) fn address(running: &Running, transport: Transport) -> SocketAddr {
 }
 
 /// A client that trusts what `cert.pem` holds, and nobody else.
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn client(directory: &Path, alpn: &[u8]) -> ClientConfig {
     let pem = std::fs::read(directory.join("cert.pem")).expect("read");
     let mut roots = RootCertStore::empty();

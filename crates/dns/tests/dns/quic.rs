@@ -89,6 +89,7 @@ async fn may_send_early(server: SocketAddr, directory: &Path) -> bool {
 }
 
 /// A server that allows it, and sends back what it gets.
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn lenient(directory: &Path) -> quinn::Endpoint {
     let certs = CertificateDer::pem_file_iter(directory.join("cert.pem")).expect("a file");
     let certs = certs.collect::<Result<_, _>>().expect("certificates");

@@ -366,7 +366,7 @@ impl CheckBuilder<'_> {
             push(&mut self.check["dialogue"], json!({"expect": pattern}));
         } else {
             self.check.get("send")?.as_str()?;
-            let exact = Some(condition.value).filter(|_| condition.is_plain());
+            let exact = condition.is_plain().then_some(condition.value);
             self.check["expect"]["received"] = condition.substring().or(exact)?.into();
             if exact.is_some() {
                 condition.node.change("the reply only has to contain the text, not equal it");

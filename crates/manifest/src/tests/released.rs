@@ -43,3 +43,15 @@ fn every_key_and_word_that_there_was_is_taken() {
     let (known, samples) = keys();
     released_keys::must_hold("manifest-keys.txt", &known, &samples);
 }
+
+/// Newer releases of the YAML parser refuse these.
+#[test]
+fn a_null_list_and_a_quoted_number_are_still_accepted() {
+    let with = |line: &str| {
+        service(&SMALL.replace("    - name: us\n", &format!("    - name: us\n      {line}\n")))
+    };
+    for null in ["", "~", "null"] {
+        assert_eq!(with(&format!("endpoints: {null}")), service(SMALL), "{null}");
+    }
+    assert_eq!(with("priority: \"7\""), with("priority: 7"));
+}

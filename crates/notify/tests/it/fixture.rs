@@ -111,6 +111,7 @@ pub(crate) fn issued(name: &str, years: (i32, i32)) -> (String, Arc<ServerConfig
 }
 
 /// A server at `127.0.0.1` that demands its own certificate of clients, which it writes to `dir`.
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn mutual(dir: &Path) -> Arc<ServerConfig> {
     let (key, params) = subject("127.0.0.1", (2000, 2100));
     let own = params.self_signed(&key).expect("valid");
@@ -144,6 +145,7 @@ fn subject(name: &str, (from, until): (i32, i32)) -> (KeyPair, CertificateParams
     (KeyPair::generate().expect("ring makes keys"), params)
 }
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn showing(own: &Certificate, key: &KeyPair) -> Arc<ServerConfig> {
     let private = PrivateKeyDer::Pkcs8(key.serialize_der().into());
     let provider = Arc::new(rustls::crypto::ring::default_provider());

@@ -429,7 +429,7 @@ impl OutboxPlace {
                     self.retry_at = retry_at.min(at + LONGEST_PAUSE);
                 }
             }
-            AttemptResult::Refused(reason) => self.refused = Some(reason).filter(|_| is_newest),
+            AttemptResult::Refused(reason) => self.refused = is_newest.then_some(reason),
         }
         Ok(())
     }

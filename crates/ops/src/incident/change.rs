@@ -143,7 +143,7 @@ impl Incident {
             let next_step = if written.keeps_room { next_step } else { "" };
             return Err(spec_error("text", problem + next_step));
         }
-        let response = Some(written.at).filter(|_| written.by_person);
+        let response = written.by_person.then_some(written.at);
         self.responded_at = self.responded_at.or(response);
         Ok(description)
     }

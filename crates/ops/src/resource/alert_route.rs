@@ -228,7 +228,7 @@ mod tests {
         let mut written = team();
         written["matchers"] = Value::Null;
         assert_eq!(shown, written);
-        let bytes = postcard::to_allocvec(&route).expect("plain data");
+        let bytes = postcard::to_vec(&route).expect("plain data");
         assert_eq!(postcard::from_bytes(&bytes), Ok(route));
     }
 

@@ -478,7 +478,7 @@ mod tests {
         for (written, _) in each_type() {
             let receiver = receiver(&written);
             assert_eq!(serde_json::to_value(&receiver).expect("plain data"), written);
-            let bytes = postcard::to_allocvec(&receiver).expect("plain data");
+            let bytes = postcard::to_vec(&receiver).expect("plain data");
             assert_eq!(postcard::from_bytes(&bytes), Ok(receiver), "{written}");
         }
     }

@@ -61,7 +61,7 @@ pub(crate) async fn probe(
     let (mut later, mut followed) = (None, 0);
     loop {
         let hop = later.as_ref().unwrap_or(&first);
-        let owner = Some(&spec.target).filter(|_| keeps && followed == 0);
+        let owner = (keeps && followed == 0).then_some(&spec.target);
         let (answer, spare) = hop.fetch(course, check, owner).await?;
         course.trace.enter(Phase::Assert);
         let Some(next) = follow(course.trace, check, (hop, &first), &answer, followed)? else {

@@ -104,7 +104,7 @@ async fn echo(socket: &UdpSocket, host: SocketAddr) -> Step<Duration> {
 fn request(kind: u8, token: &Token) -> Vec<u8> {
     // Firewalls track echoes by their identifier, so each probe has its own.
     let mut message = [&[kind, 0, 0, 0, token[0], token[1], 0, 1][..], token].concat();
-    let words = message.chunks_exact(2).map(|word| u16::from_be_bytes([word[0], word[1]]));
+    let words = message.as_chunks().0.iter().copied().map(u16::from_be_bytes);
     let sum = words.fold(0_u16, |sum, word| {
         let (sum, carry) = sum.overflowing_add(word);
         sum + u16::from(carry)

@@ -30,6 +30,7 @@ static WITH_SHA512: P521 =
 /// For TLS 1.3, where a scheme stands for one algorithm.
 static IN_HANDSHAKES: [Algorithm; 1] = [&WITH_SHA512];
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     let known = rustls::crypto::ring::default_provider().signature_verification_algorithms;
     let more: [Algorithm; 3] = [&WITH_SHA512, &WITH_SHA384, &WITH_SHA256];
@@ -41,6 +42,7 @@ static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
 });
 
 /// What probes speak TLS with.
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(super) fn provider() -> CryptoProvider {
     CryptoProvider {
         signature_verification_algorithms: *ALGORITHMS,

@@ -210,6 +210,7 @@ impl Authority {
 
 impl Authority {
     /// A server's configuration that takes clients with a certificate of this authority alone.
+    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) fn demanding(&self, name: &str, version: Version) -> ServerConfig {
         let mut roots = rustls::RootCertStore::empty();
         let own = CertificateDer::from_pem_slice(self.pem.as_bytes()).expect("it is PEM");
@@ -241,6 +242,7 @@ impl Authority {
 /// A version of TLS.
 type Version = &'static SupportedProtocolVersion;
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn speaking(version: Version) -> ConfigBuilder<ServerConfig, WantsVerifier> {
     ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
         .with_protocol_versions(&[version])
@@ -277,6 +279,7 @@ pub(crate) fn self_signed() -> (String, ServerConfig) {
     (own.pem(), showing(&[&own], &key))
 }
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn showing(chain: &[&rcgen::Certificate], key: &KeyPair) -> ServerConfig {
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());

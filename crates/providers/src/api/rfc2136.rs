@@ -275,7 +275,7 @@ fn data_of(kind: Kind, value: &str) -> Option<RData> {
         Kind::A => value.parse().ok().map(RData::A),
         Kind::Aaaa => value.parse().ok().map(RData::AAAA),
         Kind::Cname => wire_name(&DnsName::new(value).ok()?).map(|name| RData::CNAME(CNAME(name))),
-        Kind::Txt => Some(RData::TXT(TXT::new(vec![value.to_owned()]))),
+        Kind::Txt => TXT::try_from(value.to_owned()).ok().map(RData::TXT),
         Kind::Ns | Kind::Dname | Kind::Other => None,
     }
 }

@@ -94,7 +94,7 @@ pub fn measured<'a>(
             }
             Event::AlertEnded { key } => {
                 firing.remove(key);
-                times.restored_at = Some(*at).filter(|_| firing.is_empty());
+                times.restored_at = firing.is_empty().then_some(*at);
             }
             _ => {}
         }

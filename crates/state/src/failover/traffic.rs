@@ -198,7 +198,7 @@ impl State {
         let dns = &service.spec.dns;
         let is_exclusive = service.spec.is_exclusive();
         let after = copy.view();
-        let own = Some(&dns.name).filter(|_| !is_exclusive || edits.switchover.is_some());
+        let own = (!is_exclusive || edits.switchover.is_some()).then_some(&dns.name);
         // After a switchover, the readers depend on the roles that the hook leaves.
         let readers = dns.read_name.as_ref().filter(|_| edits.switchover.is_none());
         let names = own.into_iter().chain(readers);

@@ -269,7 +269,7 @@ impl World {
             "beats" => self.beats(words),
             "plan" => plans::command(&self.state, words),
             "settings" => {
-                let most = |word| Some(parse::parse(word)).filter(|_| word != "none");
+                let most = |word| (word != "none").then_some(parse::parse(word));
                 let share = |word: &str| (word != "none").then(|| parse::parse::<u8>(word));
                 Command::ChangeSettings(SettingsChange {
                     warm_up: words.duration("warm_up"),

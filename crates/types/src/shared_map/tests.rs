@@ -165,8 +165,8 @@ proptest! {
         let expected: Vec<_> = changed.filter(|(_, old, new)| old != new).collect();
         prop_assert_eq!(marked.differences(&map).collect::<Vec<_>>(), expected);
         prop_assert_eq!(marked == map, marked_model == model);
-        let bytes = postcard::to_allocvec(&map).expect("encodes");
-        prop_assert_eq!(&bytes, &postcard::to_allocvec(&model).expect("encodes"), "the form of any map");
+        let bytes = postcard::to_vec(&map).expect("encodes");
+        prop_assert_eq!(&bytes, &postcard::to_vec(&model).expect("encodes"), "the form of any map");
         prop_assert_eq!(postcard::from_bytes::<Map>(&bytes).expect("decodes"), map);
     }
 }

@@ -144,7 +144,7 @@ impl ServiceOwner {
 
 /// Returns the begin of a day in UTC, if a text is a day such as `2026-12-01`.
 fn midnight(day: &str) -> Option<Timestamp> {
-    let text = Some(format!("{day}T00:00:00Z")).filter(|_| day.len() == 10);
+    let text = (day.len() == 10).then(|| format!("{day}T00:00:00Z"));
     text.and_then(|text| text.parse().ok())
 }
 

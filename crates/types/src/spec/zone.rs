@@ -128,7 +128,7 @@ impl Zone {
 
     /// Returns the zone without its records, which it does not copy.
     pub fn head(&self) -> Self {
-        let Self { name, soa, name_servers, ttl, records: _, .. } = self;
+        let Self { name, soa, name_servers, ttl, .. } = self;
         let Self { client_subnet, transfer, updates, dnssec, primaries, .. } = self;
         Self {
             client_subnet: *client_subnet,

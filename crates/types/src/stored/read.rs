@@ -7,14 +7,21 @@
 //! There is one deserializer type, and it presents every struct as a sequence, so each stored type
 //! is compiled for reading only once.
 
+use core::convert::Infallible;
+
 use postcard::de_flavors::Slice;
-use postcard::{Error, Result};
+use postcard::{DeserializerError, UnexpectedEnd};
 use serde::de::value::U64Deserializer;
-use serde::de::{DeserializeSeed, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor};
+use serde::de::{
+    DeserializeSeed, EnumAccess, Error as _, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
 use serde::{Deserialize, Deserializer};
 
 use super::lookup::{FIRST_UNLISTED_INDEX, Part, shape_of};
 use super::same_name;
+
+type Error = DeserializerError<UnexpectedEnd, Infallible>;
+type Result<T> = core::result::Result<T, Error>;
 
 /// Names of a type's parts in the source.
 type Names = &'static [&'static str];
@@ -64,7 +71,10 @@ impl<'de> Reader<'de> {
             Some(variant) => names.iter().position(|name| *name == variant.name),
             None => tag.checked_sub(FIRST_UNLISTED_INDEX as usize),
         };
-        Ok((index.ok_or(Error::DeserializeBadEnum)?, variant.map(|variant| variant.parts)))
+        Ok((
+            index.ok_or_else(|| Error::custom("unknown variant"))?,
+            variant.map(|variant| variant.parts),
+        ))
     }
 
     fn fields<V: Visitor<'de>>(&mut self, names: Names, listed: Listed, to: V) -> Result<V::Value> {
@@ -108,7 +118,7 @@ impl<'de> Deserializer<'de> for &mut Reader<'de> {
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
-        if self.absent { visitor.visit_unit() } else { Err(Error::WontImplement) }
+        if self.absent { visitor.visit_unit() } else { Err(Error::UnsupportedDeserAny) }
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
@@ -198,7 +208,7 @@ impl Items<'_, '_> {
             *listed = &listed[place + 1..];
         }
         if left == 0 && next_stored(listed).is_some() {
-            return Err(Error::DeserializeBadEncoding);
+            return Err(Error::custom("the stored value has an unknown field"));
         }
         Ok(true)
     }

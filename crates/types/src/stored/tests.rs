@@ -55,7 +55,7 @@ fn tomorrow() -> later::Failure {
 
 #[test]
 fn new_parts_and_variants_change_no_bytes() {
-    let before = postcard::to_allocvec(&today()).expect("plain data");
+    let before = postcard::to_vec(&today()).expect("plain data");
     assert_eq!(encode(&today(), 1).bytes, before);
     let now = encode(&tomorrow(), 1);
     assert_eq!((now.bytes.as_slice(), now.lost), (before.as_slice(), false));

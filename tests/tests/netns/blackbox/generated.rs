@@ -14,7 +14,7 @@ use holdfast_tests::lab::{Host, Lab};
 use holdfast_tests::poll;
 use holdfast_tests::process::{Process, run};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Map, Value, json};
 
 use super::servers::EXPORTER;

@@ -10,7 +10,7 @@ use holdfast_state::recovery::hook_call::{
 };
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::GroupId;
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::Database;

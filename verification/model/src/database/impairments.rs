@@ -1,7 +1,7 @@
 //! Faults under which a server keeps running, and what a database check finds then.
 
 use holdfast_failover::sample::FailureKind;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::Database;
 

@@ -6,7 +6,7 @@ use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_state::{Command, View};
 use holdfast_types::DnsName;
 use holdfast_types::spec::{AllDown, Exclusive, Failback, Mode, Service, SwitchoverRules};
-use rand::Rng as _;
+use rand::RngExt as _;
 use serde_json::{Value, json};
 
 use super::Database;

@@ -19,7 +19,7 @@ use holdfast_ops::alert::{AlertKey, Severity};
 use holdfast_state::{Actor, ActorKind, Command, Outcome, View};
 use holdfast_types::GroupId;
 use holdfast_types::spec::{Address, Service};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use self::hook::Attempts;

@@ -18,7 +18,7 @@ use holdfast_state::resources::window_schedule::Plan;
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::spec::{Pool, Service};
 use holdfast_types::{GroupId, RequestId};
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 use serde_json::json;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use holdfast_failover::writer_lease::{LeaseHolder, held_for};
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::spec::{Address, Service};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use super::impairments::Impairment;
 use super::{Database, QuorumRead};

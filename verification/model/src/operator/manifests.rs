@@ -10,7 +10,7 @@ use holdfast_types::spec::{
     Address, AllDown, Check, CheckKind, Endpoint, Failback, FailoverRules, Mode, Policy, Pool,
     Quorum, Service, ServiceContext, ServiceDns, TcpCheck,
 };
-use rand::Rng as _;
+use rand::RngExt as _;
 use rand_chacha::ChaCha8Rng;
 
 use super::script::pick;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use holdfast_failover::observation::ObserverState;
 use holdfast_state::recovery::run::RunChange;
 use holdfast_types::spec::Service;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use rand_chacha::ChaCha8Rng;
 
 use super::OperatorSabotage;

@@ -141,7 +141,7 @@ impl Relays for ProviderRequestRelays<'_> {
     }
 
     async fn send(&self, agent: AgentId, request: Vec<u8>) -> Result<Vec<u8>, RelayError> {
-        let mut body = postcard::to_allocvec(self.revision).map_err(RelayError::Encode)?;
+        let mut body = postcard::to_vec(self.revision).map_err(RelayError::Encode)?;
         body.extend(request);
         let response =
             self.peers.call(agent, MessageKind::ProviderRequest, body, RELAY_LIMIT).await;

@@ -34,7 +34,7 @@ pub(super) async fn record(
                 sleep(RETRY).await;
             }
         } else if status.wait_for(|newer| newer.outcomes != outcomes).await.is_err() {
-            return std::future::pending().await;
+            std::future::pending::<()>().await;
         }
         sleep(BATCH_PAUSE).await;
     }

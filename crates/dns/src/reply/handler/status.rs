@@ -34,7 +34,7 @@ pub(super) fn decide(
     decision.metadata.response_code = ResponseCode::NoError;
     if told {
         decision.authority.clear();
-        decision.answers.push(record(query, published));
+        decision.answers.extend(record(query, published));
     }
     decision
 }
@@ -58,7 +58,7 @@ pub(super) fn deny(
     decision
 }
 
-fn record(query: &LowerQuery, published: &Published) -> Record {
+fn record(query: &LowerQuery, published: &Published) -> Option<Record> {
     let answers = published.answers();
     let text = format!(
         "group={} generation={} index={} age_ms={} source={}{}",

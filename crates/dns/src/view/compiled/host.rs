@@ -19,9 +19,9 @@ use crate::base::record::seconds;
 pub(crate) struct Host<'a>(pub(crate) &'a [u8]);
 
 /// Packs a name. `None` if it is no host, or if more than its records decides its answers.
-pub(super) fn bytes_of(here: &NameAnswers) -> Option<SmallVec<[u8; 24]>> {
+pub(super) fn bytes_of(here: &NameAnswers) -> Option<SmallVec<u8, 24>> {
     let (ttl, v4, v6) = here.sets.of_host().filter(|_| !here.refused && here.lease.is_none())?;
-    let mut bytes: SmallVec<[u8; 24]> = SmallVec::from_slice(&seconds(ttl).to_be_bytes());
+    let mut bytes: SmallVec<u8, 24> = SmallVec::from(seconds(ttl).to_be_bytes());
     bytes.extend(v4.into_iter().flat_map(|address| address.octets()));
     bytes.extend(v6.into_iter().flat_map(|address| address.octets()));
     Some(bytes)

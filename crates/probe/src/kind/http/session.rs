@@ -190,7 +190,7 @@ impl Session<'_> {
         if check.version == HttpVersion::Http2 {
             return Ok(Fetched::Http(route.http2(course, &request, body, upto).await?, None));
         }
-        let owner = Some(&spec.target).filter(|_| is_first && spec.keeps_connection(check));
+        let owner = (is_first && spec.keeps_connection(check)).then_some(&spec.target);
         let (answer, spare) = route.http1(course, request, body, upto, owner).await?;
         Ok(Fetched::Http(answer, spare))
     }

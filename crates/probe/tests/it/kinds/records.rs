@@ -56,8 +56,9 @@ async fn data_matches_as_bind_prints_it() {
 #[tokio::test]
 async fn compressed_names_and_loose_spellings_match() {
     let name = |text| Name::from_ascii(text).expect("valid");
-    let txt =
-        |parts: &[&str]| RData::TXT(TXT::new(parts.iter().map(|&part| part.into()).collect()));
+    let txt = |parts: &[&str]| {
+        RData::TXT(TXT::try_new(parts.iter().map(|part| part.as_bytes())).expect("short"))
+    };
     let soa = SOA::new(name("ns.z.test."), name("a\\.b.z.test."), 1, 2, 3, 4, 5);
     for (record, data, want) in [
         (RData::SOA(soa), "ns.z.test. a\\046b.z.test. 1 2 3 4 5", Want::Pass),

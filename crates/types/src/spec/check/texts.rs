@@ -168,7 +168,7 @@ impl CheckKind {
         later.visit_texts(|_, _, text| texts.push(text.bytes().to_vec()));
         let (mut sealed, mut texts) = (self.clone(), texts.into_iter());
         sealed.visit_texts_mut(|_, _, old| {
-            let length = Some(old.bytes().len()).filter(|_| sealed_length(old.bytes()).is_none());
+            let length = sealed_length(old.bytes()).is_none().then_some(old.bytes().len());
             if let Some(new) =
                 texts.next().filter(|new| length.is_some() && sealed_length(new) == length)
             {

@@ -118,7 +118,7 @@ pub(super) fn text_of(data: &[u8]) -> Option<String> {
     let mut text = format!("{latitude} {longitude} {sign}{}", metres(height.unsigned_abs()));
     for length in [size, horizontal, vertical] {
         let (digit, power) = (u64::from(length >> 4), u32::from(length & 15));
-        let length = Some(digit * 10_u64.pow(power)).filter(|_| digit < 10 && power < 10)?;
+        let length = (digit < 10 && power < 10).then_some(digit * 10_u64.pow(power))?;
         text = format!("{text} {}", metres(length));
     }
     Some(text).filter(|text| {

@@ -109,5 +109,5 @@ fn parsed(text: &str) -> Option<DocumentSignature> {
 
 /// Returns the signed bytes of a report: its lines, each with a line feed.
 fn signed(report: &str) -> Vec<u8> {
-    report.trim_end().lines().flat_map(|line| line.bytes().chain([b'\n'])).collect()
+    report.trim_end().lines().flat_map(|line| line.bytes().chain(*b"\n")).collect()
 }

@@ -348,7 +348,7 @@ mod tests {
                 let told = format!("{:?}", read(file, None).expect_err("no record names it"));
                 assert!(told.contains("--zone"), "{told}");
             }
-            let (mut zone, notes) = read(file, Some(&apex).filter(|_| !is_named))
+            let (mut zone, notes) = read(file, (!is_named).then_some(&apex))
                 .unwrap_or_else(|failure| panic!("{}: {failure:?}", file.display()));
             zone.records.sort_by_key(|record| format!("{record:?}"));
             assert_eq!(notes, Vec::<String>::new(), "{}", file.display());

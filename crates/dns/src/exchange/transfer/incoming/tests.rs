@@ -269,7 +269,10 @@ fn what_does_not_answer_the_question_is_refused() {
 fn data_of_every_shape_come_in_as_they_are_declared() {
     let rows = [
         record("example.test.", RData::MX(MX::new(10, wire("mx.example.test.")))),
-        record("t.example.test.", RData::TXT(TXT::new(vec!["a b".to_owned(), "c".to_owned()]))),
+        record(
+            "t.example.test.",
+            RData::TXT(TXT::try_new(["a b", "c"].map(str::as_bytes).into_iter()).expect("short")),
+        ),
         record("n.example.test.", unknown(35, b"\0\x01\0\x02\x01u\x03sip\0\x02ab\x04test\0")),
         record("c.example.test.", unknown(257, b"\0\x05issueca.test")),
         record("s.example.test.", unknown(64, b"\0\x01\0\0\x01\0\x03\x02h2")),
