@@ -11,8 +11,8 @@ use std::task::{Context, Poll, ready};
 use lettre::transport::smtp::client::AsyncTokioStream;
 use tokio::io::{AsyncBufRead as _, AsyncRead, AsyncWrite, BufReader, ReadBuf};
 
-/// The most bytes that a server sends over one connection.
-const MOST_BYTES: usize = 128 * 1024;
+/// The most bytes that a server sends over one connection; below lettre's limit for one response.
+const MOST_BYTES: usize = 96 * 1024;
 
 /// A connection that gives its reader one line at a time.
 #[derive(Debug)]
