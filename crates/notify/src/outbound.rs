@@ -237,7 +237,7 @@ pub(crate) fn header_map(headers: &[(String, Secret)]) -> Result<HeaderMap, Stri
     let mut map = HeaderMap::new();
     for (name, value) in headers {
         let wrong = || format!("headers: {name} is not valid in HTTP; write one line of text");
-        let mut value = HeaderValue::from_str(value.reveal()).map_err(|_| wrong())?;
+        let mut value = HeaderValue::from_bytes(value.reveal().as_bytes()).map_err(|_| wrong())?;
         value.set_sensitive(true);
         map.insert(HeaderName::from_bytes(name.as_bytes()).map_err(|_| wrong())?, value);
     }
@@ -302,6 +302,13 @@ impl Files {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_header_may_have_any_script_but_no_line_break() {
+        let header = |value: &str| header_map(&[("x-team".into(), Secret::new(value))]);
+        assert_eq!(header("Zürich").expect("valid")["x-team"].as_bytes(), "Zürich".as_bytes());
+        assert!(header("a\r\nb: c").is_err());
+    }
 
     #[test]
     fn a_ca_file_is_read_in_any_encoding_or_its_format_is_named() {

@@ -37,7 +37,7 @@ impl Headers {
                 SettingError::new(format!("headers[{name}]"), error.to_string())
             })?;
             // The value may be a secret, so it is never shown.
-            let mut value = HeaderValue::from_str(value).map_err(|_| {
+            let mut value = HeaderValue::from_bytes(value.as_bytes()).map_err(|_| {
                 SettingError::new(
                     format!("headers[{name}]"),
                     "the value contains characters that are not valid in a header",

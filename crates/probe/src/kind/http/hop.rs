@@ -350,9 +350,20 @@ mod tests {
     }
 
     fn redirect(from: &Hop, location: &str) -> Result<Hop, String> {
-        let headers = HeaderMap::from_iter([(LOCATION, location.parse().expect("valid"))]);
+        let location = location.as_bytes().try_into().expect("valid");
+        let headers = HeaderMap::from_iter([(LOCATION, location)]);
         let answer = Answer::new(StatusCode::FOUND, headers, Vec::new());
         from.redirected(&answer, &hop(false))
+    }
+
+    #[test]
+    fn a_declared_header_is_sent_in_any_script() {
+        let headers = Headers::parse(&[("X-Site".into(), "Zürich".into())]).expect("valid");
+        let hop = Hop { headers, ..hop(false) };
+        let written = String::from_utf8(hop.written().expect("valid")).expect("UTF-8");
+        assert!(written.contains("X-Site: Zürich\r\n"), "{written}");
+        let request = hop.request().expect("valid");
+        assert_eq!(request.headers()["x-site"].as_bytes(), "Zürich".as_bytes());
     }
 
     #[test]
