@@ -64,7 +64,7 @@ async fn call(
         .header("grpc-timeout", format!("{}m", post.limit.as_millis()))
         .header(USER_AGENT, "holdfast");
     for (name, value) in &post.headers {
-        request = request.header(*name, value);
+        request = request.header(*name, value.as_bytes());
     }
     // The error could quote the value.
     let odd = |_| {

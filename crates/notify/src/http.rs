@@ -118,7 +118,7 @@ impl Post {
             request = request.header(CONTENT_TYPE, self.content_type);
         }
         for (name, value) in &self.headers {
-            request = request.header(*name, value);
+            request = request.header(*name, value.as_bytes());
         }
         let body = Full::new(Bytes::from(self.body.clone()));
         // The error could quote the value.
@@ -393,6 +393,14 @@ impl Answer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tenant_is_sent_in_any_script() {
+        let mut post = Post::bare("http://metrics.test/", Timestamp(0)).expect("a URL");
+        post.headers.push(("x-scope-orgid", "zürich".into()));
+        let request = post.request().expect("valid");
+        assert_eq!(request.headers()["x-scope-orgid"].as_bytes(), "zürich".as_bytes());
+    }
 
     #[test]
     fn a_pause_comes_in_seconds_or_as_a_date_and_has_a_bound() {

@@ -76,7 +76,7 @@ impl Provider {
         check_access_token(&claims, access_token)?;
         let metadata = self.metadata().await?;
         let url = required(metadata.userinfo_endpoint.as_deref(), "userinfo")?;
-        let bearer = HeaderValue::try_from(format!("Bearer {access_token}"));
+        let bearer = HeaderValue::from_bytes(format!("Bearer {access_token}").as_bytes());
         let headers =
             HeaderMap::from_iter([(AUTHORIZATION, bearer.map_err(|_| malformed_token_error())?)]);
         let response = self.send(Method::GET, url, headers, String::new()).await?;

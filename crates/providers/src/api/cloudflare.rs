@@ -79,7 +79,7 @@ struct Batch {
 
 impl Cloudflare {
     pub(super) fn new(spec: &DnsProvider, with: &Connections<'_>) -> Result<Self, String> {
-        let bearer = HeaderValue::from_str(&format!("Bearer {}", spec.secret));
+        let bearer = HeaderValue::from_bytes(format!("Bearer {}", spec.secret).as_bytes());
         let bearer = bearer.map_err(|_| "secret: it is not an API token")?;
         let json = HeaderValue::from_static("application/json");
         let min_ttl = u32::try_from(spec.min_ttl().as_secs()).unwrap_or(u32::MAX);

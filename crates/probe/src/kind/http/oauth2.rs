@@ -172,7 +172,8 @@ fn token_in(answer: &Answer, requested_at: Instant) -> Result<Token, String> {
         return Err(format!("responds with status {status}{code}; check the keys under oauth2"));
     }
     let token = json["access_token"].as_str().filter(|token| !token.is_empty());
-    let header = token.and_then(|token| HeaderValue::from_str(&format!("Bearer {token}")).ok());
+    let header =
+        token.and_then(|token| HeaderValue::from_bytes(format!("Bearer {token}").as_bytes()).ok());
     let mut header = header.ok_or("sends no usable access_token; check oauth2.token_url")?;
     header.set_sensitive(true);
     // Some servers send the number as a string.
