@@ -151,7 +151,7 @@ impl Authority {
         days: u32,
     ) -> Result<Self, CaError> {
         check_name("the cluster's name", cluster)?;
-        let key = KeyPair::generate().map_err(library)?;
+        let key = generate_key()?;
         let (mut params, _) = parameters(name, now, CertificateTerms::valid_for_days(days)?)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -221,7 +221,7 @@ impl Authority {
         now: Timestamp,
         terms: CertificateTerms,
     ) -> Result<Issued, CaError> {
-        let key = KeyPair::generate().map_err(library)?;
+        let key = generate_key()?;
         let (cert_pem, expires) = self.sign(subject, &key, now, terms)?;
         Ok(Issued { cert_pem, key_pem: key.serialize_pem(), expires })
     }
@@ -333,9 +333,14 @@ pub fn is_authority_name(name: &str, cluster: &str) -> bool {
         .is_some_and(|rest| rest == cluster || rest.ends_with(&format!(" {cluster:.43}")))
 }
 
+/// Generates a P-256 key, because Envoy's defaults accept no other curve.
+fn generate_key() -> Result<KeyPair, CaError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(library)
+}
+
 /// Generates a private key in PEM, for [`Authority::certify`].
 pub fn new_key() -> Result<String, CaError> {
-    Ok(KeyPair::generate().map_err(library)?.serialize_pem())
+    Ok(generate_key()?.serialize_pem())
 }
 
 /// Returns the public key in DER of a private key in PEM.
@@ -421,4 +426,15 @@ fn dns_name(text: &str) -> Result<SanType, CaError> {
 
 fn library(error: rcgen::Error) -> CaError {
     CaError::Library(error.to_string())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_new_key_is_on_the_curve_p256() {
+        let key = KeyPair::from_pem(&new_key().expect("a key")).expect("it is PEM");
+        assert_eq!(key.algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256);
+    }
 }
