@@ -30,6 +30,7 @@ fn certificate(dir: &Path) -> Result<(PathBuf, PathBuf)> {
         "-nodes",
     ]);
     command.args(["-subj", "/CN=dns.hf.test", "-addext", "subjectAltName=DNS:dns.hf.test"]);
+    command.args(["-addext", "basicConstraints=critical,CA:FALSE"]);
     command.args(["-days", "2", "-out"]).arg(&cert).arg("-keyout").arg(&key);
     run(&mut command)?.ok()?;
     Ok((cert, key))
