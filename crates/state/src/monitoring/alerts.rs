@@ -25,9 +25,9 @@ use crate::State;
 use crate::failover::sweeps::{Sweep, SweepScope};
 use crate::log::event::Event;
 use crate::monitoring::conditions::{
-    Condition, Conditions, conditions, near_end, of_group, of_service, of_zone, override_ends,
-    reminded_at,
+    Condition, Conditions, conditions, near_end, of_service, override_ends, reminded_at,
 };
+use crate::monitoring::group_conditions::{of_group, of_zone};
 use crate::monitoring::journeys::alerts_above;
 use crate::monitoring::region_outages::region_of;
 use crate::monitoring::slos::of_objectives;

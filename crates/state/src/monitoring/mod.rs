@@ -8,6 +8,7 @@ mod commands;
 pub(crate) mod conditions;
 mod failing_receivers;
 mod follow_ups;
+mod group_conditions;
 mod incident_causes;
 mod incidents;
 mod journeys;
