@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_types::{Timestamp, pem};
-use rustls::crypto::ring;
+use rustls::crypto::CryptoProvider;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{ClientConfig, RootCertStore};
@@ -32,6 +32,11 @@ pub(crate) struct Tls {
     pub(crate) files: Files,
 }
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 /// Reads declared certificate authorities. Errors: the field, and what is wrong with it.
 pub(crate) fn authorities_in(ca_pem: Option<&str>) -> Result<Authorities, String> {
     parse_ca_certificates("ca_pem", ca_pem)
@@ -56,7 +61,6 @@ pub(crate) fn parse_ca_certificates(
 }
 
 /// Reads a client certificate chain and its key. Errors: what is wrong, without the key.
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn identity_in(identity: &Secret) -> Result<Arc<SingleCertAndKey>, String> {
     let text = identity.reveal().as_bytes();
     let chain = CertificateDer::pem_slice_iter(text).collect::<Result<Vec<_>, _>>();
@@ -64,7 +68,7 @@ pub(crate) fn identity_in(identity: &Secret) -> Result<Arc<SingleCertAndKey>, St
     let chain = chain.ok_or_else(|| format!("cert: {}", pem::why_no_certificate(text)))?;
     let key = PrivateKeyDer::from_pem_slice(text);
     let key = key.map_err(|_| format!("key: {}", pem::why_no_key(text)))?;
-    let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
+    let pair = CertifiedKey::from_der(chain, key, &provider());
     let pair = pair.map_err(|why| match why {
         rustls::Error::InvalidCertificate(why) => {
             format!("cert: {why:?}; issue a certificate of X.509 version 3")
@@ -105,7 +109,6 @@ impl Tls {
     }
 
     /// Performs the TLS handshake on a connection.
-    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) async fn connect(
         &self,
         stream: Box<dyn Stream>,
@@ -144,10 +147,7 @@ impl Tls {
             )).into());
         }
         let identity = self.files.credentials(server).await?.identity;
-        let config = ClientConfig::builder_with_details(
-            Arc::new(ring::default_provider()),
-            Arc::new(TimeOfAttempt(at)),
-        );
+        let config = ClientConfig::builder_with_details(provider(), Arc::new(TimeOfAttempt(at)));
         let mut config = config
             .with_safe_default_protocol_versions()
             .expect("ring supports the default versions")

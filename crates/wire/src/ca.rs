@@ -22,7 +22,7 @@ use x509_parser::extensions::GeneralName;
 use x509_parser::prelude::{FromDer as _, X509Certificate};
 
 pub use self::terms::{CertificateTerms, OPERATOR_PREFIX, host_operator_name};
-use crate::tls::CertificateFacts;
+use crate::tls::{CertificateFacts, provider};
 
 /// The longest validity, in days: a hundred years.
 pub const MAX_VALIDITY_DAYS: u32 = 36_500;
@@ -385,10 +385,9 @@ fn parameters(
 }
 
 /// A random serial of 127 bits: positive, as RFC 5280 4.1.2.2 asks.
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn serial() -> Result<SerialNumber, CaError> {
     let mut bytes = [0; 16];
-    rustls::crypto::ring::default_provider()
+    provider()
         .secure_random
         .fill(&mut bytes)
         .map_err(|_| CaError::Library("the system's random number generator failed".to_owned()))?;

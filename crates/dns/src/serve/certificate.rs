@@ -17,7 +17,7 @@ use arc_swap::ArcSwap;
 use holdfast_types::pem;
 use metrics::counter;
 use rustls::ServerConfig;
-use rustls::crypto::ring;
+use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject as _;
@@ -51,11 +51,10 @@ impl Certificate {
     }
 
     /// A TLS configuration that shows this certificate. QUIC takes TLS 1.3 only; the others 1.2 too.
-    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) fn server_config(self: &Arc<Self>, alpn: &[u8], quic: bool) -> ServerConfig {
         let all = rustls::ALL_VERSIONS;
         let versions = if quic { &[&rustls::version::TLS13] } else { all };
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ServerConfig::builder_with_provider(provider())
             .with_protocol_versions(versions)
             .expect("ring offers both versions")
             .with_no_client_auth()
@@ -106,7 +105,6 @@ impl ResolvesServerCert for Certificate {
 }
 
 impl Pair {
-    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     fn certified(&self, cert: &Path, key: &Path) -> Result<CertifiedKey, DnsError> {
         let unusable = |problem: String| DnsError::Certificate {
             cert: cert.to_owned(),
@@ -119,9 +117,13 @@ impl Pair {
         })?;
         let key = PrivateKeyDer::from_pem_slice(&self.key)
             .map_err(|_| unusable(format!("the key: {}", pem::why_no_key(&self.key))))?;
-        CertifiedKey::from_der(chain, key, &ring::default_provider())
-            .map_err(|error| unusable(error.to_string()))
+        CertifiedKey::from_der(chain, key, &provider()).map_err(|error| unusable(error.to_string()))
     }
+}
+
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
 }
 
 fn read(cert: &Path, key: &Path) -> Result<Pair, DnsError> {

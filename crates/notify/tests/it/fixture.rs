@@ -11,6 +11,7 @@ use holdfast_types::Timestamp;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd,
 };
+use rustls::crypto::CryptoProvider;
 use rustls::server::WebPkiClientVerifier;
 use rustls::{RootCertStore, ServerConfig};
 use rustls_pki_types::PrivateKeyDer;
@@ -111,7 +112,6 @@ pub(crate) fn issued(name: &str, years: (i32, i32)) -> (String, Arc<ServerConfig
 }
 
 /// A server at `127.0.0.1` that demands its own certificate of clients, which it writes to `dir`.
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn mutual(dir: &Path) -> Arc<ServerConfig> {
     let (key, params) = subject("127.0.0.1", (2000, 2100));
     let own = params.self_signed(&key).expect("valid");
@@ -119,9 +119,8 @@ pub(crate) fn mutual(dir: &Path) -> Arc<ServerConfig> {
     std::fs::write(dir.join("key"), key.serialize_pem()).expect("it is writable");
     let mut roots = RootCertStore::empty();
     roots.add(own.der().clone()).expect("it parses");
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-    let config = ServerConfig::builder_with_provider(provider)
+    let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
+    let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports them")
         .with_client_cert_verifier(clients.build().expect("there is a root"))
@@ -138,6 +137,11 @@ pub(crate) fn presenting(dir: &Path, url: &str) -> Courier {
     courier().with_outbound(Outbound { ca: Some(dir.join("cert")), servers, ..Outbound::default() })
 }
 
+#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 fn subject(name: &str, (from, until): (i32, i32)) -> (KeyPair, CertificateParams) {
     let mut params = CertificateParams::new(vec![name.to_owned()]).expect("valid");
     params.not_before = date_time_ymd(from, 1, 1);
@@ -145,11 +149,9 @@ fn subject(name: &str, (from, until): (i32, i32)) -> (KeyPair, CertificateParams
     (KeyPair::generate().expect("ring makes keys"), params)
 }
 
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 fn showing(own: &Certificate, key: &KeyPair) -> Arc<ServerConfig> {
     let private = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ServerConfig::builder_with_provider(provider)
+    let config = ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports them")
         .with_no_client_auth()

@@ -30,9 +30,8 @@ static WITH_SHA512: P521 =
 /// For TLS 1.3, where a scheme stands for one algorithm.
 static IN_HANDSHAKES: [Algorithm; 1] = [&WITH_SHA512];
 
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
-    let known = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+    let known = ring_provider().signature_verification_algorithms;
     let more: [Algorithm; 3] = [&WITH_SHA512, &WITH_SHA384, &WITH_SHA256];
     let all: Vec<Algorithm> = known.all.iter().copied().chain(more).collect();
     let scheme = (SignatureScheme::ECDSA_NISTP521_SHA512, &IN_HANDSHAKES[..]);
@@ -41,13 +40,14 @@ static ALGORITHMS: LazyLock<WebPkiSupportedAlgorithms> = LazyLock::new(|| {
     WebPkiSupportedAlgorithms { all: all.leak(), mapping: mapping.leak() }
 });
 
-/// What probes speak TLS with.
 #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
+fn ring_provider() -> CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}
+
+/// What probes speak TLS with.
 pub(super) fn provider() -> CryptoProvider {
-    CryptoProvider {
-        signature_verification_algorithms: *ALGORITHMS,
-        ..rustls::crypto::ring::default_provider()
-    }
+    CryptoProvider { signature_verification_algorithms: *ALGORITHMS, ..ring_provider() }
 }
 
 impl SignatureVerificationAlgorithm for P521 {

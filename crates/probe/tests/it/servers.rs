@@ -16,6 +16,7 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto;
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
+use rustls::crypto::CryptoProvider;
 use rustls::server::{ClientHello, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::CertifiedKey;
 use rustls::{ConfigBuilder, ServerConfig, SupportedProtocolVersion, WantsVerifier};
@@ -210,13 +211,11 @@ impl Authority {
 
 impl Authority {
     /// A server's configuration that takes clients with a certificate of this authority alone.
-    #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
     pub(crate) fn demanding(&self, name: &str, version: Version) -> ServerConfig {
         let mut roots = rustls::RootCertStore::empty();
         let own = CertificateDer::from_pem_slice(self.pem.as_bytes()).expect("it is PEM");
         roots.add(own).expect("it is an authority");
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider());
         speaking(version)
             .with_client_cert_verifier(clients.build().expect("there are roots"))
             .with_cert_resolver(self.server(name, (2027, 6, 1), &[]).cert_resolver)
@@ -243,8 +242,12 @@ impl Authority {
 type Version = &'static SupportedProtocolVersion;
 
 #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(rustls::crypto::ring::default_provider())
+}
+
 fn speaking(version: Version) -> ConfigBuilder<ServerConfig, WantsVerifier> {
-    ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+    ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[version])
         .expect("ring supports it")
 }
@@ -279,11 +282,9 @@ pub(crate) fn self_signed() -> (String, ServerConfig) {
     (own.pem(), showing(&[&own], &key))
 }
 
-#[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
 pub(crate) fn showing(chain: &[&rcgen::Certificate], key: &KeyPair) -> ServerConfig {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
     let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
-    ServerConfig::builder_with_provider(provider)
+    ServerConfig::builder_with_provider(provider())
         .with_safe_default_protocol_versions()
         .expect("ring supports them")
         .with_no_client_auth()

@@ -281,7 +281,7 @@ fn unreadable(file: &Path, error: &std::io::Error) -> TlsError {
 }
 
 #[expect(deprecated, reason = "TLS uses ring; see docs/dependencies.md")]
-pub(super) fn provider() -> Arc<CryptoProvider> {
+pub(crate) fn provider() -> Arc<CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }
 

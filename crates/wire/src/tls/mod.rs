@@ -23,6 +23,7 @@ pub use identity::{Identity, IdentityError};
 pub use join::{JoinDesk, enroll, fetch_unverified_certificate_chain, redeem_token};
 pub(crate) use live::Dialler;
 pub use live::{ClientTls, LiveTls, ServerTls};
+pub(crate) use material::provider;
 pub use material::{TlsFiles, TlsMaterial};
 pub use seen::SeenCertificate;
 pub use server_only::OpenTls;
