@@ -122,8 +122,9 @@ async fn respond(
         _ => {
             let mut form: BTreeMap<_, _> =
                 url::form_urlencoded::parse(body.as_bytes()).into_owned().collect();
-            let login = headers.get("authorization").and_then(|value| value.to_str().ok());
-            form.extend(login.map(|login| ("authorization".to_owned(), login.to_owned())));
+            let login =
+                headers.get("authorization").map(|value| String::from_utf8_lossy(value.as_bytes()));
+            form.extend(login.map(|login| ("authorization".to_owned(), login.into_owned())));
             script.forms.push(form);
             script.responses.pop_front().expect("a scripted response")
         }

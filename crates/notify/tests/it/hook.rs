@@ -29,6 +29,8 @@ const NOW: Timestamp = Timestamp(1_795_269_670_000);
 const VALID: (i32, i32) = (2026, 2027);
 /// The message `ok` with its prefix.
 const MESSAGE: &[u8] = b"\0\0\0\0\x02ok";
+/// The bearer token of gRPC hooks. Tokens need not be ASCII.
+const TOKEN: &str = "zürich-0123456789";
 
 fn hook(kind: &str, url: &str, ca_pem: &str) -> Hook {
     let written =
@@ -68,7 +70,8 @@ async fn post(url: &str, ca_pem: &str) -> String {
 async fn ask(url: &str, ca_pem: &str) -> String {
     let read =
         |bytes: &[u8]| CallResult::new(CallStatus::Succeeded, &format!("{} bytes", bytes.len()));
-    let (hook, sent) = (hook("grpc", url, ca_pem), ("/Hook/Call", b"".as_slice()));
+    let hook = Hook { token: TOKEN.into(), ..hook("grpc", url, ca_pem) };
+    let sent = ("/Hook/Call", b"".as_slice());
     courier().ask_hook((&hook, &call()), sent, read, NOW).await.to_string()
 }
 
@@ -83,6 +86,8 @@ async fn serve_grpc(config: &ServerConfig, (status, body, grpc): Reply) -> Strin
     let url = format!("https://{}", listener.local_addr().expect("bound"));
     let reply = service_fn(move |request: Request<Incoming>| {
         assert_eq!(request.headers()["grpc-timeout"], "30000m");
+        let authorization = request.headers()["authorization"].as_bytes();
+        assert_eq!(authorization, format!("Bearer {TOKEN}").as_bytes());
         let mut told = HeaderMap::new();
         if let Some(grpc) = grpc {
             told.insert("grpc-status", grpc.parse().expect("digits"));
@@ -216,7 +221,8 @@ async fn grpc_passes_a_proxy_in_a_tunnel() {
     let (courier, _proxy) = crate::outbound::tunnel_to(&url).await;
     let read =
         |bytes: &[u8]| CallResult::new(CallStatus::Succeeded, &String::from_utf8_lossy(bytes));
-    let (hook, sent) = (hook("grpc", "https://far.test", &pem), ("/Hook/Call", b"".as_slice()));
+    let hook = Hook { token: TOKEN.into(), ..hook("grpc", "https://far.test", &pem) };
+    let sent = ("/Hook/Call", b"".as_slice());
     let result = courier.ask_hook((&hook, &call()), sent, read, NOW).await;
     assert_eq!(result.to_string(), "succeeded: ok");
 }

@@ -85,3 +85,13 @@ async fn userinfo_is_fetched_once_and_only_adds_claims_of_the_same_user() {
     assert_eq!(fixture.script().forms.len(), 2);
     assert_eq!(fixture.script().forms[0]["authorization"], "Bearer a.b.c");
 }
+
+#[tokio::test]
+async fn an_access_token_that_is_not_ascii_reaches_the_userinfo_endpoint() {
+    let fixture = Fixture::start().await;
+    let issuer = fixture.issuer(config("staff", CLIENT, IssuerKind::People));
+    let thin = fixture.token(&json!({ "groups": null }));
+    fixture.script().responses.push_back(json!({ "sub": "1", "groups": ["sre"] }));
+    identify(&issuer, &encode_bearer_token(&thin, Some("zürich"))).await.expect("a user");
+    assert_eq!(fixture.script().forms[0]["authorization"], "Bearer zürich");
+}

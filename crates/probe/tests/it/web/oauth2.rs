@@ -78,6 +78,14 @@ async fn an_expired_token_is_renewed_and_never_shown() {
 }
 
 #[tokio::test]
+async fn a_token_that_is_not_ascii_is_sent_unchanged() {
+    let issuer = Recorder::start(|_| "200 \r\n\r\n{\"access_token\":\"zürich\"}".into()).await;
+    let api = Recorder::start(|_| "200 \r\n\r\n".into()).await;
+    expect(api.at, authorized(issuer.at), "pass").await;
+    assert_eq!(header(&api.take()[0], "authorization"), Some("Bearer zürich"));
+}
+
+#[tokio::test]
 async fn trouble_of_the_token_endpoint_is_an_abstention() {
     let api = resource(Arc::default()).await;
     let want = "abstain dependency: the token endpoint";
