@@ -135,13 +135,14 @@ impl Watched {
     }
 }
 
-/// What a client sees that asks for a service's IPv4 addresses.
+/// Returns what a client gets that asks for the family of a service's first served address.
 fn ask(server: AgentId, view: &View, status: &ServiceStatus, turn: u64) -> Observed {
     let turn = u32::try_from(turn).expect("logs are short");
     let name = &status.spec.dns.name;
-    let family = status.selection.served.first().map(|one| &one.address);
-    let kind = match family {
-        Some(Address::Ip(IpAddr::V6(_))) => Kind::AAAA,
+    // A host name that has never resolved has no address family.
+    let mut ips = status.selection.served.iter().flat_map(|one| status.hosts.ips(&one.address));
+    let kind = match ips.next() {
+        Some(IpAddr::V6(_)) => Kind::AAAA,
         _ => Kind::A,
     };
     let given = answer(&view.answers, name, kind, &Client::anybody(turn));
