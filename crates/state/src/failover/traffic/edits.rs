@@ -323,11 +323,17 @@ impl<'a> TrafficPlanner<'a> {
         }
         let Pool { name, min_up, .. } = pool;
         let missing = usize::from(*min_up).checked_sub(usable).filter(|missing| *missing > 0)?;
+        failures.truncate(MAX_NAMED);
         if drains.len() >= missing {
-            let why = format!("pool {name} is drained by {}", drains[0].owner);
+            let owner = &drains[0].owner;
+            let why = match failures.is_empty() {
+                true => format!("pool {name} is drained by {owner}"),
+                false => {
+                    format!("pool {name} is partly drained by {owner}, and {}", failures.join(", "))
+                }
+            };
             return Some(PoolProblem { why, next_step: self.command_to_end_drain(drains[0]) });
         }
-        failures.truncate(MAX_NAMED);
         let why = match failures.is_empty() {
             true => format!("pool {name} has fewer endpoints than its min_up of {min_up}"),
             false => format!("pool {name} is not healthy ({})", failures.join(", ")),
