@@ -67,7 +67,9 @@ pub(crate) fn run(args: &CheckConfigArgs, session: &Session) -> Outcome {
     });
     let losses = placement::blind_at_first(&config.cluster.placement());
     let blind = (!losses.is_empty()).then(|| match config.cluster.members.len() {
-        1 => "automatic failover would stop after the loss of the only agent".to_owned(),
+        1 => "unless other agents have joined, automatic failover would stop after the loss of \
+              this one; `holdfast doctor` checks the current members"
+            .to_owned(),
         _ => placement::warning(&losses),
     });
     session
