@@ -61,6 +61,7 @@ impl State {
             signer: None,
             void_through: None,
             dns_addresses: Vec::new(),
+            grace_until: None,
         };
         if stored.is_none() && self.is_sweeping(SweepScope::Voided) {
             // The opinions of a removed agent are void only while its id is unknown.

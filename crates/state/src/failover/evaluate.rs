@@ -3,7 +3,7 @@
 //! A service's selection changes at most once per entry, so the entry's index can name its epoch.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -13,7 +13,7 @@ use holdfast_failover::observation::ObserverState;
 use holdfast_failover::pipeline::AutomationLimits;
 use holdfast_failover::quorum::Verdict;
 use holdfast_failover::selection::{Blocked, Decision};
-use holdfast_types::id::{EndpointName, Epoch, ServiceId};
+use holdfast_types::id::{Epoch, ServiceId};
 use holdfast_types::logic_version::{
     BOUNDED_DAMPING, BUDGETS_BY_TIER, FAMILY_RECORDS, OVERRIDE_RECORDS, POOL_MOVES_ONLY,
     RECOVERY_PLANS,
@@ -24,6 +24,7 @@ use holdfast_types::time::Timestamp;
 use super::decide::{DecisionContext, DecisionWithInputs};
 use super::frozen_selector::note_departures;
 use super::reroutes::RerouteContext;
+use super::verdicts::KeptVerdicts;
 use super::writers::Proposal;
 use crate::log::event::Event;
 use crate::pipeline::{ApplyContext, Touch};
@@ -48,13 +49,13 @@ impl State {
             in_order.sort_by_cached_key(|(id, _)| self.data.services.get(id).map(|it| it.tier()));
         }
         for (id, touch) in in_order {
-            let stale = judged.remove(id).unwrap_or_else(|| self.judge(work, id));
+            let kept = judged.remove(id).unwrap_or_else(|| self.judge(work, id));
             self.note_unjudged(work, id);
             if self.is_frozen(id) {
                 self.published.mark(id);
                 continue;
             }
-            self.decide(work, id, *touch, &stale);
+            self.decide(work, id, *touch, &kept);
             self.settle_authorization(work, id);
             self.keep_writer(work, id);
             self.settle_ttl(work, id);
@@ -71,7 +72,7 @@ impl State {
         work: &mut ApplyContext<'_>,
         id: &ServiceId,
         touch: Touch,
-        stale: &BTreeSet<EndpointName>,
+        kept: &KeptVerdicts,
     ) {
         let budget_full_until = self.move_budget_available_at(id);
         let (covered, recheck) = self.evaluate_maintenance_and_drills(work, id);
@@ -87,7 +88,7 @@ impl State {
             confines_fail_open: leader.is_some() || service.spec.failover.prevent_cross_region,
         };
         let is_approved = touch == Touch::Approved || service.has_approved_switchover();
-        let occasion = DecisionContext { touch, stale, is_approved, limits };
+        let occasion = DecisionContext { touch, stale: &kept.stale, is_approved, limits };
         // A trigger has to see a pool that failed under a pause or in the warm-up.
         let hidden_until = self.has_trigger(id).then(|| self.hidden_until(id)).flatten();
         let decided = match self.data.logic_version >= OVERRIDE_RECORDS {
@@ -97,7 +98,8 @@ impl State {
         let Some(DecisionWithInputs { mut decision, health, former_records }) = decided else {
             return;
         };
-        decision.recheck = [decision.recheck, recheck, hidden_until].into_iter().flatten().min();
+        decision.recheck =
+            [decision.recheck, recheck, hidden_until, kept.held_until].into_iter().flatten().min();
         self.follow_writer(work, id, &Proposal { footings: &health, is_approved }, &mut decision);
         // New names are a new answer too, with an epoch of its own.
         if let Some(published) = work.before_rename.remove(id) {

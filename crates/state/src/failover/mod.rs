@@ -25,6 +25,7 @@ mod removals;
 mod renames;
 mod replay_spool;
 pub(crate) mod reroutes;
+mod restart_grace;
 pub mod sweeps;
 pub(crate) mod tally_cache;
 pub mod traffic;

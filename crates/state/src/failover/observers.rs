@@ -18,7 +18,7 @@ use holdfast_types::spec::{
 };
 
 use super::verdicts::is_heartbeat;
-use crate::{AgentState, CheckState, EndpointState, Snapshot};
+use crate::{AgentState, CheckState, EndpointState, OpinionState, Snapshot};
 
 /// Observers that have a vote in verdicts, with the rule for counting them.
 #[derive(Clone, Copy)]
@@ -97,11 +97,17 @@ impl<'a> Observers<'a> {
 
     /// Counts the opinions on one check, except void ones.
     pub(crate) fn tally(self, spec: &Service, check: &CheckState) -> Tally {
-        self.tally_by(&spec.quorum, &|agent| {
-            let (opinion, through) =
-                (check.opinions.get(agent)?, self.agents.get(agent)?.void_through);
-            (!opinion.is_void(through)).then_some(opinion.state)
-        })
+        self.tally_by(&spec.quorum, &|agent| self.counted_opinion(check, agent).map(|it| it.state))
+    }
+
+    /// Returns an observer's opinion on a check, unless it is void.
+    pub(super) fn counted_opinion<'c>(
+        self,
+        check: &'c CheckState,
+        agent: &AgentId,
+    ) -> Option<&'c OpinionState> {
+        let through = self.agents.get(agent)?.void_through;
+        check.opinions.get(agent).filter(|opinion| !opinion.is_void(through))
     }
 
     /// Counts the opinions that `opinion_of` gives for the observers.

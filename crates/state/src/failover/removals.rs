@@ -3,26 +3,27 @@
 //! With a brake on, an entry judges all its services before it decides for one. So the report that
 //! finds most endpoints down meets the panic threshold before any of them leaves.
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use holdfast_failover::removals::{MIN_PANIC_ENDPOINTS, is_panic};
-use holdfast_types::id::{EndpointName, ServiceId};
+use holdfast_types::id::ServiceId;
 use holdfast_types::logic_version::EXPECTED_DOWNTIME;
 
 use super::sweeps::SweepScope;
+use super::verdicts::KeptVerdicts;
 use crate::State;
 use crate::pipeline::ApplyContext;
 
 impl State {
     /// Judges the touched services ahead of their decisions, if a brake on removals is on.
     ///
-    /// Returns the stale endpoints of each service that it judged. A panic that ends touches the
+    /// Returns the kept verdicts of each service that it judged. A panic that ends touches the
     /// services that it held.
     pub(super) fn judge_ahead(
         &mut self,
         work: &mut ApplyContext<'_>,
-    ) -> BTreeMap<ServiceId, BTreeSet<EndpointName>> {
+    ) -> BTreeMap<ServiceId, KeptVerdicts> {
         let data = self.data.unindexed();
         data.removals.forget(data.settings, *data.at);
         let (settings, since) = (&self.data.settings, self.data.removals.panic_since);
@@ -30,7 +31,7 @@ impl State {
             return BTreeMap::new();
         }
         let touched: Vec<ServiceId> = work.touched.keys().cloned().collect();
-        let stale = touched.into_iter().map(|id| (id.clone(), self.judge(work, &id))).collect();
+        let kept = touched.into_iter().map(|id| (id.clone(), self.judge(work, &id))).collect();
         for id in self.unchecked.services.clone() {
             self.count_endpoints(&id);
         }
@@ -43,7 +44,7 @@ impl State {
         if panics != since.is_some() {
             self.sweep(work, SweepScope::Unremoved);
         }
-        stale
+        kept
     }
 
     /// Counts endpoints that left an answer against the budget, if there is one.

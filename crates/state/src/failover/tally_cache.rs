@@ -92,6 +92,7 @@ mod tests {
             signer: None,
             void_through: Some((BootId(1), 0)),
             dns_addresses: Vec::new(),
+            grace_until: None,
         }
     }
 

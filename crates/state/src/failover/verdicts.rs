@@ -22,18 +22,21 @@ use crate::log::event::Event;
 use crate::pipeline::ApplyContext;
 use crate::{AgentState, CheckState, EndpointState, OpinionState, State};
 
+/// The verdicts of a service that were kept for lack of opinions.
+#[derive(Default)]
+pub(crate) struct KeptVerdicts {
+    /// Endpoints with too few fresh opinions.
+    pub(crate) stale: BTreeSet<EndpointName>,
+    /// Earliest time at which a verdict stops waiting for a restarted observer.
+    pub(crate) held_until: Option<Timestamp>,
+}
+
 impl State {
     /// Updates the verdicts of a service from its opinions.
-    ///
-    /// Returns the endpoints whose last verdict is kept because too few opinions are fresh.
-    pub(crate) fn judge(
-        &mut self,
-        work: &mut ApplyContext<'_>,
-        id: &ServiceId,
-    ) -> BTreeSet<EndpointName> {
+    pub(crate) fn judge(&mut self, work: &mut ApplyContext<'_>, id: &ServiceId) -> KeptVerdicts {
         self.drop_void_opinions(id);
         let downtime = self.expected_downtime(id);
-        let mut stale = BTreeSet::new();
+        let mut kept = KeptVerdicts::default();
         let mut changed: Vec<(EndpointName, Ruling)> = Vec::new();
         self.change_service(id, |service, data| {
             let (voters, logic_version) = (&data.membership.voters, *data.logic_version);
@@ -43,13 +46,20 @@ impl State {
             for (name, endpoint) in &mut service.endpoints {
                 let before = endpoint.verdict;
                 let observers = all.at(&declared, name);
-                let bench =
-                    EndpointCheckResults::of(&service.spec, endpoint, observers, &mut tallies);
+                let bench = EndpointCheckResults::of(
+                    &service.spec,
+                    endpoint,
+                    observers,
+                    &mut tallies,
+                    *data.at,
+                );
                 let after = combine::health(&service.spec, endpoint.verdicts());
                 changed.extend(bench.changed().map(|ruling| (name.clone(), ruling.clone())));
                 if bench.is_stale(&service.spec, after) {
-                    stale.insert(name.clone());
+                    kept.stale.insert(name.clone());
                 }
+                let holds = bench.rulings.iter().filter_map(|ruling| ruling.held_until);
+                kept.held_until = holds.chain(kept.held_until).min();
                 endpoint.judge_role(&service.spec, after, observers);
                 endpoint.compare_shadows(&service.spec, after, *data.at);
                 if after != before {
@@ -95,7 +105,7 @@ impl State {
             let target = Target { service: id.clone(), endpoint, check };
             self.note_opinion(&target, None, was.into(), verdict.into());
         }
-        stale
+        kept
     }
 }
 
@@ -112,6 +122,8 @@ struct Ruling {
     was: Verdict,
     heartbeat: bool,
     fresh: bool,
+    /// Time until which the verdict waits for a restarted observer.
+    held_until: Option<Timestamp>,
 }
 
 impl EndpointCheckResults {
@@ -121,20 +133,31 @@ impl EndpointCheckResults {
         endpoint: &mut EndpointState,
         observers: Observers<'_>,
         tallies: &mut TallyCache<'_>,
+        now: Timestamp,
     ) -> Self {
         let rule = |(check, state): (&CheckName, &mut CheckState)| {
             let was = state.verdict;
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
             let tally = if heartbeat { None } else { Some(tallies.tally(observers, state)) };
-            if let Some(verdict) = tally.and_then(|tally| tally.result) {
+            let new_verdict = tally.and_then(|tally| tally.result).filter(|it| *it != was);
+            let held_until =
+                new_verdict.and_then(|it| observers.verdict_held_until(spec, state, it, now));
+            if let Some(verdict) = new_verdict.filter(|_| held_until.is_none()) {
                 state.verdict = verdict;
             }
             let fresh = tally.is_none_or(|tally| !tally.stale);
             if fresh {
                 state.failure_percent = observers.failure_percent(spec, state);
             }
-            Ruling { check: check.clone(), verdict: state.verdict, was, heartbeat, fresh }
+            Ruling {
+                check: check.clone(),
+                verdict: state.verdict,
+                was,
+                heartbeat,
+                fresh,
+                held_until,
+            }
         };
         Self { rulings: endpoint.checks.iter_mut().map(rule).collect() }
     }
@@ -168,8 +191,9 @@ pub(crate) fn recount(
     spec: &Service,
     copy: &mut EndpointState,
     observers: Observers<'_>,
+    now: Timestamp,
 ) -> Verdict {
-    EndpointCheckResults::of(spec, copy, observers, &mut TallyCache::new(spec));
+    EndpointCheckResults::of(spec, copy, observers, &mut TallyCache::new(spec), now);
     combine::health(spec, copy.verdicts())
 }
 

@@ -39,6 +39,7 @@ pub(super) fn void_among<'a>(
 impl State {
     /// Voids all opinions of an agent, which may just have been removed.
     pub(crate) fn void_observer(&mut self, work: &mut ApplyContext<'_>, agent: AgentId) {
+        self.end_grace(work, agent);
         if self.spreads_work() {
             let last = self.data.agents.get(&agent).and_then(AgentState::last_report);
             self.void_reports(agent, last);

@@ -226,6 +226,8 @@ pub struct AgentState {
     pub void_through: Option<(BootId, u64)>,
     /// Addresses at which resolvers reach the agent.
     pub dns_addresses: Vec<core::net::IpAddr>,
+    /// Time until which verdicts wait for the agent's first results after its last restart.
+    pub grace_until: Option<Timestamp>,
 }
 
 impl AgentState {

@@ -53,7 +53,8 @@ pub(super) const SHAPES: &[Shape] = shapes! {
     AgentCondition { trouble severity }
     AgentConditions { boot sequence conditions }
     AgentRoles { voter prober dns }
-    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 void_through @18 dns_addresses @19 }
+    AgentState { agent boot sequence paged conditions @9 roles @15 signer @15 void_through @18 dns_addresses @19
+        grace_until @19 }
     AgentTrouble [ Certificate Clock AuditStore Disk DiskHangs Quorum@11
         AuditAltered @14 SealingKeys@14 RegionQuorum @18 DnsProvider @18 ]
     Alert { severity labels decision causes acknowledged since resumed_at held ended_at flaps unmuted_at outside withdrawn_at @9

@@ -295,6 +295,7 @@ fn agent(state: &AgentState) -> pb::AgentState {
         void_boot: state.void_through.map(|(boot, _)| boot.0),
         void_sequence: state.void_through.map_or(0, |(_, sequence)| sequence),
         dns_addresses: state.dns_addresses.iter().map(ToString::to_string).collect(),
+        grace_until_ms: state.grace_until.map(|at| at.0),
     }
 }
 
@@ -326,6 +327,7 @@ fn from_agent(proto: pb::AgentState) -> Result<(AgentId, AgentState), DecodeErro
             signer,
             void_through,
             dns_addresses,
+            grace_until: proto.grace_until_ms.map(Timestamp),
         },
     ))
 }

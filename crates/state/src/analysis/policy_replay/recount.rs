@@ -90,6 +90,7 @@ pub(super) fn seat(data: &mut Snapshot, panel: &ObserverPanel) -> bool {
                 signer: None,
                 void_through: None,
                 dns_addresses: Vec::new(),
+                grace_until: None,
             },
         )
     };

@@ -17,7 +17,7 @@ use holdfast_failover::observation::{Extent, Observation, ObserverState, Report,
 use holdfast_failover::sample::Failure;
 use holdfast_failover::vote_signature::SignedVote;
 use holdfast_types::id::{AgentId, CheckName, EndpointName, ServiceId};
-use holdfast_types::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE};
+use holdfast_types::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE, RESTART_GRACE};
 use holdfast_types::spec::EndpointIndex;
 
 use crate::failover::observers::Observers;
@@ -34,6 +34,8 @@ impl State {
         work: &mut ApplyContext<'_>,
         report: &Report,
     ) -> Result<Reply, Rejection> {
+        let now = self.data.at;
+        let grants_grace = self.data.logic_version >= RESTART_GRACE;
         let Some(state) = self.data.unindexed().agents.get_mut(&report.agent) else {
             return Err(not_found("agent", report.agent));
         };
@@ -43,6 +45,9 @@ impl State {
         accept(state, report)?;
         // An observer that was silenced has lost its opinions here: only its whole digest makes it heard again.
         let before = state.agent.heard;
+        if grants_grace && !same_boot && before.is_some() && !declines_probes {
+            state.start_grace(now);
+        }
         let heard = before.filter(|boot| *boot == report.boot);
         state.agent.heard = if state.turn_page(report) { Some(report.boot) } else { heard };
         if state.agent.heard != before {

@@ -198,6 +198,26 @@ fn a_vote_of_a_silent_restarted_or_removed_observer_does_not_count_ahead_of_the_
 }
 
 #[test]
+fn a_sweep_changes_no_verdict_ahead_of_the_results_of_a_restarted_observer() {
+    let mut group = Group::new(State::LOGIC_VERSION);
+    group.admit(4);
+    group.report((4, 1), Extent::WHOLE, 0..SERVICES, Up);
+    group.admit(5);
+    // Three of five observers see the endpoints down, and the other two veto the failover.
+    group.report((5, 1), Extent::WHOLE, 0..SERVICES, Down);
+    for agent in 3..=4 {
+        group.report((agent, 1), Extent::Changes, 0..SERVICES, Down);
+    }
+    group.report((1, 2), Extent::WHOLE, [], Up);
+    group.settle();
+    assert!(!(0..SERVICES).any(|number| group.has_moved(number)));
+
+    group.send(Command::SilenceObserver { term: 1, agent: AgentId(1), boot: BootId(2) });
+    group.settle();
+    assert!((0..SERVICES).all(|number| group.has_moved(number)));
+}
+
+#[test]
 fn votes_stay_void_when_another_sweep_ends_first() {
     let mut group = Group::new(SWEEPS);
     group.silence(3);

@@ -165,7 +165,7 @@ impl State {
     ) -> bool {
         let (observers, mut copy) = (Observers::of(&self.data, spec, name), state.clone());
         // A real failure interrupts the drill, later in this entry.
-        if recount(spec, &mut copy, observers) == Verdict::Down {
+        if recount(spec, &mut copy, observers, self.data.at) == Verdict::Down {
             return false;
         }
         let results = copy.checks.values_mut().flat_map(|check| check.opinions.values_mut());
@@ -177,7 +177,7 @@ impl State {
                 check.verdict = Verdict::Down;
             }
         }
-        recount(spec, &mut copy, observers) == Verdict::Down
+        recount(spec, &mut copy, observers, self.data.at) == Verdict::Down
     }
 
     fn probe_fault_of(&self, id: &ServiceId) -> Option<(&ServiceState, &ProbeFault)> {
