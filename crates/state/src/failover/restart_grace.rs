@@ -3,6 +3,9 @@
 //! A restart voids the observer's opinions, and its region abstains until it has probed again. If
 //! the regions disagreed, the others would then decide alone, and a tie would keep their verdict
 //! afterwards. So a verdict waits for a restarted observer whose first result could keep it.
+//!
+//! Every restart begins a new grace period of the observer. The wait of a check has its own limit,
+//! so that an observer in a crash loop cannot block a failover.
 
 use core::time::Duration;
 
@@ -17,13 +20,12 @@ use super::sweeps::SweepScope;
 use crate::pipeline::ApplyContext;
 use crate::{AgentState, CheckState, State};
 
-/// Longest time for which a verdict waits.
+/// Time in which a restarted observer is expected to report, and longest wait of a verdict.
 const GRACE: Duration = Duration::from_secs(30);
 
 impl AgentState {
-    /// Starts the grace period, unless one is running, so that a crash loop cannot extend it.
     pub(super) fn start_grace(&mut self, now: Timestamp) {
-        self.grace_until = self.running_grace(now).or(Some(now + GRACE));
+        self.grace_until = Some(now + GRACE);
     }
 
     fn running_grace(&self, now: Timestamp) -> Option<Timestamp> {
@@ -42,24 +44,48 @@ impl State {
     }
 }
 
+impl CheckState {
+    /// Takes the result of a tally, unless it must wait. Returns when to look at it again then.
+    pub(super) fn update_verdict(
+        &mut self,
+        spec: &Service,
+        observers: Observers<'_>,
+        result: Option<Verdict>,
+        now: Timestamp,
+    ) -> Option<Timestamp> {
+        let wait_ends = self.wait_ends.take().unwrap_or(now + GRACE);
+        let new_verdict = result.filter(|it| *it != self.verdict)?;
+        match observers.awaited_until(spec, self, new_verdict, now) {
+            Some(until) if now < wait_ends => {
+                self.wait_ends = Some(wait_ends);
+                Some(until.min(wait_ends))
+            }
+            _ => {
+                self.verdict = new_verdict;
+                None
+            }
+        }
+    }
+}
+
 impl Observers<'_> {
-    /// Returns until when a check keeps its verdict, although its tally gives a new one.
-    pub(super) fn verdict_held_until(
+    /// Returns the earliest end of a grace period, if restarted observers could keep a verdict.
+    fn awaited_until(
         self,
         spec: &Service,
         check: &CheckState,
         new_verdict: Verdict,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        let awaited_until = |id: &AgentId| {
+        let pending_until = |id: &AgentId| {
             let until = self.agents.get(id)?.running_grace(now)?;
             let has_result = self
                 .counted_opinion(check, id)
                 .is_some_and(|it| it.state != ObserverState::Unknown || it.abstention.is_some());
             (!has_result).then_some(until)
         };
-        let until = self.agents.keys().filter_map(awaited_until).min()?;
-        let if_unchanged = self.tally_by(&spec.quorum, &|id| match awaited_until(id) {
+        let until = self.agents.keys().filter_map(pending_until).min()?;
+        let if_unchanged = self.tally_by(&spec.quorum, &|id| match pending_until(id) {
             Some(_) => Some(check.verdict.into()),
             None => self.counted_opinion(check, id).map(|it| it.state),
         });

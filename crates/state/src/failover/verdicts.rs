@@ -140,12 +140,8 @@ impl EndpointCheckResults {
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
             let tally = if heartbeat { None } else { Some(tallies.tally(observers, state)) };
-            let new_verdict = tally.and_then(|tally| tally.result).filter(|it| *it != was);
-            let held_until =
-                new_verdict.and_then(|it| observers.verdict_held_until(spec, state, it, now));
-            if let Some(verdict) = new_verdict.filter(|_| held_until.is_none()) {
-                state.verdict = verdict;
-            }
+            let result = tally.and_then(|tally| tally.result);
+            let held_until = state.update_verdict(spec, observers, result, now);
             let fresh = tally.is_none_or(|tally| !tally.stale);
             if fresh {
                 state.failure_percent = observers.failure_percent(spec, state);

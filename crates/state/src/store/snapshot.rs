@@ -443,6 +443,8 @@ pub struct CheckState {
     pub failure_percent: u8,
     /// Unix time in seconds of the last heartbeat of a check with a durable TTL; otherwise 0.
     pub reported_at_secs: u32,
+    /// Latest end of the verdict's wait for a restarted observer, while it waits.
+    pub wait_ends: Option<Timestamp>,
 }
 
 impl Snapshot {

@@ -578,6 +578,7 @@ fn check((name, state): (&holdfast_types::CheckName, &CheckState)) -> pb::CheckS
         comparison: state.comparison.as_deref().map(Convert::to_proto),
         reported_at_secs: state.reported_at_secs,
         failure_percent: state.failure_percent.into(),
+        wait_ends_ms: state.wait_ends.map(|at| at.0),
     }
 }
 
@@ -593,6 +594,7 @@ fn from_check(
         opinions,
         comparison,
         reported_at_secs: proto.reported_at_secs,
+        wait_ends: proto.wait_ends_ms.map(Timestamp),
         failure_percent: narrow("failure_percent", proto.failure_percent)?,
     };
     Ok((parse("check", &proto.check)?, state))
