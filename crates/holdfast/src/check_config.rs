@@ -39,14 +39,17 @@ pub(crate) fn run(args: &CheckConfigArgs, session: &Session) -> Outcome {
         holdfast_agent::check_backups(&config).map_err(Failure::error)?;
     }
     let secured = if matches!(config.tls, Tls::Plaintext) { "plaintext" } else { "mutual TLS" };
+    let members = match config.cluster.members.len() {
+        1 => "1 initial member".to_owned(),
+        count => format!("{count} initial members"),
+    };
     let text = format!(
-        "{} is valid: agent {} ({}) of cluster {}, region {}, {} initial members, {secured}",
+        "{} is valid: agent {} ({}) of cluster {}, region {}, {members}, {secured}",
         args.file.display(),
         config.node.name,
         config.node.id,
         config.cluster.id,
         config.node.region,
-        config.cluster.members.len(),
     );
     let data = json!({
         "file": args.file.display().to_string(),
