@@ -25,7 +25,8 @@ const CLUSTER: &str = "cluster";
 pub(crate) fn of_zone(data: &Snapshot, zone: &ZoneState) -> Conditions {
     let mut holding = Conditions::new();
     if Problem::of(zone.stale.as_deref()).failure.is_some() {
-        let (family, name) = (AlertFamily::ZoneStale, zone.zone.name.to_string());
+        let family = AlertFamily::ZoneStale;
+        let name = zone.zone.name.to_string();
         let owner = data.owners.get(&format!("zone/{name}"));
         let labels = [("zone", name.as_str()), ("owner", owner.map_or("", String::as_str))];
         let condition = Condition::new(family, family.severity(None), labels);
@@ -109,7 +110,8 @@ fn of_incident(
             let owner = data.owners.get(&format!("service/{}", service.spec.id));
             labels_of_service(&service.spec, owner)
         });
-        let (labels, id) = (labels.unwrap_or_default(), id.to_string());
+        let labels = labels.unwrap_or_default();
+        let id = id.to_string();
         let labels = labels.iter().chain([("incident", id.as_str())]);
         let condition = Condition::new(family, incident.severity, labels);
         (AlertKey::new(family.label(), &id), condition)
@@ -134,7 +136,8 @@ fn failing_provider_conditions(data: &Snapshot) -> impl Iterator<Item = (AlertKe
 
 /// Returns the condition that a receiver accepts nothing.
 fn of_receiver(data: &Snapshot, receiver: &ResourceName) -> (AlertKey, Condition) {
-    let (family, name) = (AlertFamily::ReceiverFails, receiver.as_str());
+    let family = AlertFamily::ReceiverFails;
+    let name = receiver.as_str();
     let owner = data.owners.get(&format!("receiver/{name}"));
     let labels = [("receiver", name), ("owner", owner.map_or("", String::as_str))];
     let condition = Condition::new(family, family.severity(None), labels);
@@ -153,7 +156,8 @@ fn of_pause(part: &PausedPart, family: AlertFamily) -> (AlertKey, Condition) {
 }
 
 fn of_agent(state: &AgentState, family: AlertFamily, severity: Severity) -> (AlertKey, Condition) {
-    let (name, region) = (state.agent.name.as_str(), state.agent.region.as_str());
+    let name = state.agent.name.as_str();
+    let region = state.agent.region.as_str();
     let condition = Condition::new(family, severity, [("agent", name), ("region", region)]);
     (AlertKey::new(family.label(), name), condition)
 }
