@@ -293,5 +293,5 @@ pub const FAMILY_RECORDS: u32 = 19;
 pub const FAMILY_ROUTES: u32 = 19;
 /// `ServiceDegraded` fires while the clients of a rerouted region get an endpoint that they cannot reach.
 pub const REROUTE_ALERTS: u32 = 19;
-/// A health status waits for the first result of a restarted observer that could keep it.
-pub const RESTART_GRACE: u32 = 19;
+/// A health status or ejection waits for an observer whose first result could prevent it.
+pub const FIRST_RESULTS: u32 = 19;

@@ -12,7 +12,7 @@ use holdfast_failover::intent::{Intent, Precedence};
 use holdfast_failover::observation::ObserverState;
 use holdfast_failover::pipeline::{pin_in_force, strongest_avoiding_intent};
 use holdfast_failover::quorum::Verdict;
-use holdfast_types::id::EndpointName;
+use holdfast_types::id::{AgentId, EndpointName};
 use holdfast_types::spec::{AddressFamily, Service};
 use holdfast_types::time::Timestamp;
 
@@ -24,18 +24,30 @@ use crate::{CheckState, EndpointState, ServiceState};
 impl Observers<'_> {
     /// Returns the highest failure ratio that a quorum sees, by the rule for a verdict of down.
     pub(super) fn failure_percent(self, spec: &Service, check: &CheckState) -> u8 {
-        let has_quorum = |percent: &u8| {
-            let tally = self.tally_by(&spec.quorum, &|agent| {
-                let opinion = check.opinions.get(agent)?;
-                Some(match opinion.state {
-                    ObserverState::Up if opinion.failure_percent >= *percent => ObserverState::Down,
-                    state => state,
-                })
-            });
-            tally.result == Some(Verdict::Down)
-        };
+        let has_quorum = |percent: &u8| self.agree_on_ratio(spec, check, *percent, |_| false);
         let reported = check.opinions.values().map(|opinion| opinion.failure_percent);
         reported.filter(|percent| *percent > 0).filter(has_quorum).max().unwrap_or(0)
+    }
+
+    /// Returns `true` if a quorum sees this failure ratio, even if some observers see no failure.
+    pub(super) fn agree_on_ratio(
+        self,
+        spec: &Service,
+        check: &CheckState,
+        percent: u8,
+        is_assumed_clean: impl Fn(&AgentId) -> bool,
+    ) -> bool {
+        let tally = self.tally_by(&spec.quorum, &|agent| {
+            if is_assumed_clean(agent) {
+                return Some(ObserverState::Up);
+            }
+            let opinion = check.opinions.get(agent)?;
+            Some(match opinion.state {
+                ObserverState::Up if opinion.failure_percent >= percent => ObserverState::Down,
+                state => state,
+            })
+        });
+        tally.result == Some(Verdict::Down)
     }
 }
 

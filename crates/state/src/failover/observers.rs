@@ -25,7 +25,7 @@ use crate::{AgentState, CheckState, EndpointState, OpinionState, Snapshot};
 pub(crate) struct Observers<'a> {
     pub(super) agents: &'a BTreeMap<AgentId, AgentState>,
     voters: &'a BTreeSet<AgentId>,
-    logic_version: u32,
+    pub(super) logic_version: u32,
     /// The service's choice of observers, with the region of the endpoint's pool if that matters.
     selection: Option<(&'a ObserverSelection, Option<&'a RegionName>)>,
 }

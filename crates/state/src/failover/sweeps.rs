@@ -45,7 +45,7 @@ pub enum SweepScope {
     GroupBudget,
     /// Those in whose answers the limits on removals keep dead endpoints.
     Unremoved,
-    /// Those that still have a void opinion.
+    /// Those that still have a void opinion, or wait for an observer's first result.
     Voided,
     /// Those that select their observers; only their alerts are evaluated.
     Selecting,
@@ -183,7 +183,9 @@ impl State {
             SweepScope::Unremoved => {
                 matches!(brake(), Some(BlockReason::Panic | BlockReason::RemovalBudget))
             }
-            SweepScope::Voided => void_among(service, &self.data.agents).next().is_some(),
+            SweepScope::Voided => {
+                void_among(service, &self.data.agents).next().is_some() || service.awaits_results()
+            }
             SweepScope::Selecting => service.spec.quorum.observers.is_some(),
             SweepScope::All | SweepScope::Alerts => true,
         }

@@ -27,7 +27,7 @@ use crate::{AgentState, CheckState, EndpointState, OpinionState, State};
 pub(crate) struct KeptVerdicts {
     /// Endpoints with too few fresh opinions.
     pub(crate) stale: BTreeSet<EndpointName>,
-    /// Earliest time at which a verdict stops waiting for a restarted observer.
+    /// Earliest time at which a check stops waiting for an observer's first result.
     pub(crate) held_until: Option<Timestamp>,
 }
 
@@ -122,7 +122,7 @@ struct Ruling {
     was: Verdict,
     heartbeat: bool,
     fresh: bool,
-    /// Time until which the verdict waits for a restarted observer.
+    /// Time until which the check waits for an observer's first result.
     held_until: Option<Timestamp>,
 }
 
@@ -140,12 +140,11 @@ impl EndpointCheckResults {
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
             let tally = if heartbeat { None } else { Some(tallies.tally(observers, state)) };
-            let result = tally.and_then(|tally| tally.result);
-            let held_until = state.update_verdict(spec, observers, result, now);
+            let verdict = tally.and_then(|tally| tally.result).unwrap_or(was);
             let fresh = tally.is_none_or(|tally| !tally.stale);
-            if fresh {
-                state.failure_percent = observers.failure_percent(spec, state);
-            }
+            let failure_percent =
+                if fresh { observers.failure_percent(spec, state) } else { state.failure_percent };
+            let held_until = state.update(spec, observers, verdict, failure_percent, now);
             Ruling {
                 check: check.clone(),
                 verdict: state.verdict,

@@ -11,7 +11,7 @@ use holdfast_failover::observation::{ObserverState, Target};
 use holdfast_types::id::{AgentId, BootId, CheckName, EndpointName, ServiceId};
 
 use super::sweeps::{Sweep, SweepScope};
-use crate::pipeline::ApplyContext;
+use crate::pipeline::{ApplyContext, Touch};
 use crate::{AgentState, ServiceState, State};
 
 impl AgentState {
@@ -37,14 +37,19 @@ pub(super) fn void_among<'a>(
 }
 
 impl State {
-    /// Voids all opinions of an agent, which may just have been removed.
+    /// Voids all opinions of an agent, which may just have been removed, and ends the wait for more.
     pub(crate) fn void_observer(&mut self, work: &mut ApplyContext<'_>, agent: AgentId) {
-        self.end_grace(work, agent);
+        if let Some(state) = self.data.unindexed().agents.get_mut(&agent) {
+            state.grace_until = None;
+        }
         if self.spreads_work() {
             let last = self.data.agents.get(&agent).and_then(AgentState::last_report);
             self.void_reports(agent, last);
         } else {
             self.void_opinions(work, agent, .., |_, _| true);
+            for (id, _) in self.data.services.iter().filter(|(_, it)| it.awaits_results()) {
+                work.touch(id, Touch::Observed);
+            }
         }
     }
 

@@ -226,7 +226,7 @@ pub struct AgentState {
     pub void_through: Option<(BootId, u64)>,
     /// Addresses at which resolvers reach the agent.
     pub dns_addresses: Vec<core::net::IpAddr>,
-    /// Time until which verdicts wait for the agent's first results after its last restart.
+    /// Time until which the agent counts as reachable while it sends its digest after a restart.
     pub grace_until: Option<Timestamp>,
 }
 
@@ -443,7 +443,7 @@ pub struct CheckState {
     pub failure_percent: u8,
     /// Unix time in seconds of the last heartbeat of a check with a durable TTL; otherwise 0.
     pub reported_at_secs: u32,
-    /// Latest end of the verdict's wait for a restarted observer, while it waits.
+    /// Latest end of the wait for an observer's first result, while the check waits.
     pub wait_ends: Option<Timestamp>,
 }
 

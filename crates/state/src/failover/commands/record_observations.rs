@@ -17,7 +17,7 @@ use holdfast_failover::observation::{Extent, Observation, ObserverState, Report,
 use holdfast_failover::sample::Failure;
 use holdfast_failover::vote_signature::SignedVote;
 use holdfast_types::id::{AgentId, CheckName, EndpointName, ServiceId};
-use holdfast_types::logic_version::{EXACT_LATENCY, LATEST_FAILURE_CAUSE, RESTART_GRACE};
+use holdfast_types::logic_version::{EXACT_LATENCY, FIRST_RESULTS, LATEST_FAILURE_CAUSE};
 use holdfast_types::spec::EndpointIndex;
 
 use crate::failover::observers::Observers;
@@ -35,7 +35,7 @@ impl State {
         report: &Report,
     ) -> Result<Reply, Rejection> {
         let now = self.data.at;
-        let grants_grace = self.data.logic_version >= RESTART_GRACE;
+        let grants_grace = self.data.logic_version >= FIRST_RESULTS;
         let Some(state) = self.data.unindexed().agents.get_mut(&report.agent) else {
             return Err(not_found("agent", report.agent));
         };
