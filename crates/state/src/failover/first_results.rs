@@ -18,7 +18,7 @@ use holdfast_types::spec::Service;
 use holdfast_types::time::Timestamp;
 
 use super::observers::Observers;
-use crate::{AgentState, CheckState, ServiceState};
+use crate::{AgentState, CheckState, EndpointState, ServiceState};
 
 /// Time in which a restarted observer is expected to complete its digest, and longest wait.
 const GRACE: Duration = Duration::from_secs(30);
@@ -34,6 +34,13 @@ impl ServiceState {
     pub(super) fn awaits_results(&self) -> bool {
         let mut checks = self.endpoints.values().flat_map(|endpoint| endpoint.checks.values());
         checks.any(|check| check.wait_ends.is_some())
+    }
+}
+
+impl EndpointState {
+    /// Returns `true` if the endpoint is down, or was down until its checks changed.
+    pub(super) fn was_last_down(&self) -> bool {
+        self.verdict == Verdict::Down || self.checks.values().any(|check| check.was_down)
     }
 }
 
@@ -56,6 +63,7 @@ impl CheckState {
             if verdict_waits || ratio_waits { missing.earliest_deadline() } else { None };
         if !verdict_waits {
             self.verdict = verdict;
+            self.was_down &= verdict == Verdict::Unknown;
         }
         if !ratio_waits {
             self.failure_percent = failure_percent;
@@ -98,7 +106,8 @@ impl MissingResults<'_> {
         let dissent = match (self.check.verdict, verdict) {
             (Verdict::Up | Verdict::Unknown, Verdict::Down) => ObserverState::Up,
             (Verdict::Down, Verdict::Up) => ObserverState::Down,
-            // A first verdict of up moves no client away.
+            (Verdict::Unknown, Verdict::Up) if self.check.was_down => ObserverState::Down,
+            // Any other first verdict of up does not wait, because a tie would leave it unknown.
             _ => return false,
         };
         let vote = |id: &AgentId| match self.deadline(id) {

@@ -445,6 +445,8 @@ pub struct CheckState {
     pub reported_at_secs: u32,
     /// Latest end of the wait for an observer's first result, while the check waits.
     pub wait_ends: Option<Timestamp>,
+    /// `true` until the first verdict, if the endpoint was down when the check was added or changed.
+    pub was_down: bool,
 }
 
 impl Snapshot {

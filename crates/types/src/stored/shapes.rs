@@ -125,7 +125,7 @@ pub(super) const SHAPES: &[Shape] = shapes! {
     CheckKind [ Http Tcp Grpc Dns Tls Heartbeat Database @18 Icmp @18 Udp @18 Promql @18 Command @18
         Transaction @18 Domain @18 ]
     CheckState { fingerprint verdict opinions comparison @18 failure_percent @19 reported_at_secs @19
-        wait_ends @19 }
+        wait_ends @19 was_down @19 }
     ClientRegion { region matches at }
     Command [ ApplyZone { zone if_revision } DeleteZone { name } ApplyTsigKey { name key replace } RemoveTsigKey {
         name } UpdateZone ChangeSigning { zone change } RecordZoneCopy { term zone declared fetched }

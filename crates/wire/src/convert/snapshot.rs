@@ -579,6 +579,7 @@ fn check((name, state): (&holdfast_types::CheckName, &CheckState)) -> pb::CheckS
         reported_at_secs: state.reported_at_secs,
         failure_percent: state.failure_percent.into(),
         wait_ends_ms: state.wait_ends.map(|at| at.0),
+        was_down: state.was_down,
     }
 }
 
@@ -595,6 +596,7 @@ fn from_check(
         comparison,
         reported_at_secs: proto.reported_at_secs,
         wait_ends: proto.wait_ends_ms.map(Timestamp),
+        was_down: proto.was_down,
         failure_percent: narrow("failure_percent", proto.failure_percent)?,
     };
     Ok((parse("check", &proto.check)?, state))

@@ -18,7 +18,7 @@ use holdfast_failover::selection::Automatic;
 use holdfast_failover::ttl::{Ttl, calm_ttl};
 use holdfast_types::id::{CheckName, EndpointName, Epoch};
 use holdfast_types::logic_version::{
-    CHECK_MARK_BY_INDEX, CNAME_FLATTENING, NEW_NAMES_INHERIT, SEALING_KEEPS_CHECKS,
+    CHECK_MARK_BY_INDEX, CNAME_FLATTENING, FIRST_RESULTS, NEW_NAMES_INHERIT, SEALING_KEEPS_CHECKS,
 };
 use holdfast_types::small_map::SmallMap;
 use holdfast_types::spec::{Check, Endpoint, Service};
@@ -186,7 +186,7 @@ impl State {
             if is_alike {
                 seal_alike(&mut state.spec, &spec);
             }
-            fit_endpoints(state, &spec, at, mark);
+            fit_endpoints(state, &spec, at, mark, *data.logic_version);
             if flattens {
                 inherit_replaced_endpoint_addresses(state, &spec, *data.logic_version);
             }
@@ -256,7 +256,13 @@ fn opinions_affected_by_edit(state: &ServiceState, new: &Service) -> Vec<KnownOp
 /// Keeps the data of endpoints and checks that are declared as before, and forgets the rest.
 ///
 /// New and changed checks get the mark, or their fingerprint if there is none.
-fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: Option<u64>) {
+fn fit_endpoints(
+    state: &mut ServiceState,
+    spec: &Service,
+    at: Timestamp,
+    mark: Option<u64>,
+    logic_version: u32,
+) {
     let old = state.spec.clone();
     let delta = endpoints_to_reconcile(state, &old, spec);
     let declared: SmallMap<&EndpointName, &Endpoint> =
@@ -282,7 +288,7 @@ fn fit_endpoints(state: &mut ServiceState, spec: &Service, at: Timestamp, mark: 
                     }
                 });
                 let marks = marks.collect();
-                fit_endpoint(learnt, spec, marks, at)
+                fit_endpoint(learnt, spec, marks, at, logic_version)
             }
         };
         if before.is_some_and(|before| is_elsewhere(before, endpoint)) {
@@ -357,13 +363,15 @@ fn fit_endpoint(
     spec: &Service,
     marks: Vec<u64>,
     at: Timestamp,
+    logic_version: u32,
 ) -> EndpointState {
     let mut learnt = learnt.unwrap_or(EndpointState { since: at, ..EndpointState::default() });
+    let was_down = logic_version >= FIRST_RESULTS && learnt.was_last_down();
     let mut checks = SmallMap::default();
     for (check, fingerprint) in endpoint_checks(spec).zip(marks) {
         let state =
             learnt.checks.remove(&check.name).filter(|state| state.fingerprint == fingerprint);
-        let fresh = CheckState { fingerprint, ..CheckState::default() };
+        let fresh = CheckState { fingerprint, was_down, ..CheckState::default() };
         checks.insert(check.name.clone(), state.unwrap_or(fresh));
     }
     EndpointState { checks, ..learnt }
@@ -486,7 +494,13 @@ mod tests {
     }
 
     fn fitted(mut service: ServiceState, new: &Service, mark: Option<u64>) -> ServiceState {
-        fit_endpoints(&mut service, new, Timestamp(mark.unwrap_or_default()), mark);
+        fit_endpoints(
+            &mut service,
+            new,
+            Timestamp(mark.unwrap_or_default()),
+            mark,
+            State::LOGIC_VERSION,
+        );
         ServiceState { spec: Arc::new(new.clone()), ..service }
     }
 
