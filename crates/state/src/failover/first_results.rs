@@ -45,15 +45,22 @@ impl EndpointState {
 }
 
 impl CheckState {
-    /// Takes a verdict and a failure ratio, unless they must wait. Returns the time to try again.
+    /// Updates the verdict and the failure ratio, unless they must wait. Returns when to try again.
     pub(super) fn update(
         &mut self,
         spec: &Service,
         observers: Observers<'_>,
-        verdict: Verdict,
-        failure_percent: u8,
+        result: Option<Verdict>,
+        is_fresh: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
+        // Too few results decide nothing. A wait keeps its deadline, or every restart would renew it.
+        if !is_fresh && result.is_none() {
+            return None;
+        }
+        let verdict = result.unwrap_or(self.verdict);
+        let failure_percent =
+            if is_fresh { observers.failure_percent(spec, self) } else { self.failure_percent };
         let wait_ends = self.wait_ends.take().unwrap_or(now + GRACE);
         let missing = MissingResults { spec, observers, check: self, now };
         let may_wait = observers.logic_version >= FIRST_RESULTS && now < wait_ends;

@@ -140,11 +140,9 @@ impl EndpointCheckResults {
             let heartbeat = is_heartbeat(spec, check);
             observers.drop_others(state);
             let tally = if heartbeat { None } else { Some(tallies.tally(observers, state)) };
-            let verdict = tally.and_then(|tally| tally.result).unwrap_or(was);
+            let result = tally.and_then(|tally| tally.result);
             let fresh = tally.is_none_or(|tally| !tally.stale);
-            let failure_percent =
-                if fresh { observers.failure_percent(spec, state) } else { state.failure_percent };
-            let held_until = state.update(spec, observers, verdict, failure_percent, now);
+            let held_until = state.update(spec, observers, result, fresh, now);
             Ruling {
                 check: check.clone(),
                 verdict: state.verdict,
