@@ -54,8 +54,9 @@ impl CheckState {
         is_fresh: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        // Too few results decide nothing. A wait keeps its deadline, or every restart would renew it.
         if !is_fresh && result.is_none() {
+            // An undisputed change keeps its deadline, or every restart would renew the wait.
+            self.wait_ends = self.wait_ends.filter(|_| !self.has_support());
             return None;
         }
         let verdict = result.unwrap_or(self.verdict);
@@ -78,6 +79,16 @@ impl CheckState {
         let retry_at = retry_at?;
         self.wait_ends = Some(wait_ends);
         Some(retry_at.min(wait_ends))
+    }
+
+    /// Returns `true` if an observer's result supports the last verdict and failure ratio.
+    fn has_support(&self) -> bool {
+        let is_down = self.verdict == Verdict::Down || self.was_down;
+        self.opinions.values().any(|opinion| match opinion.state {
+            ObserverState::Down => is_down,
+            ObserverState::Up => !is_down && opinion.failure_percent <= self.failure_percent,
+            ObserverState::Unknown => false,
+        })
     }
 }
 
