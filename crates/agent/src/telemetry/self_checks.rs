@@ -115,8 +115,10 @@ pub(crate) fn begin(
 }
 
 fn look(facts: &AgentFacts, now: Timestamp) -> Health {
-    let (group, disk_hangs) = (facts.group(), facts.group().disk_hangs());
-    let (view, fires) = (group.view().borrow().clone(), quorum_alert_fires(group));
+    let group = facts.group();
+    let disk_hangs = group.disk_hangs();
+    let view = group.view().borrow().clone();
+    let fires = quorum_alert_fires(group);
     let status = group.status().borrow().clone();
     Health {
         certificate: facts
