@@ -19,6 +19,7 @@ const EDGES: &[(&str, &str)] = &[
     ("probe", "types failover host"),
     ("dns", "types failover seal sign"),
     ("alloc", ""),
+    ("watch", ""),
     ("proto", ""),
     ("host", "types"),
     ("wire", "state proto"),
@@ -70,7 +71,8 @@ const STATE_MACHINE: &[&str] = &["types", "failover", "ops", "state"];
 
 /// These crates depend only on each other, so none can reach an alert, even transitively.
 /// Their tests may use the whole state machine.
-const FAILOVER_PATH: &[&str] = &["types", "failover", "dns", "host", "probe", "seal", "sign"];
+const FAILOVER_PATH: &[&str] =
+    &["types", "failover", "dns", "host", "probe", "seal", "sign", "watch"];
 
 /// Libraries that only the listed crates may use.
 const RESTRICTED: &[(&str, &str)] = &[
@@ -135,6 +137,10 @@ fn is_allowed(from: &str, edges: &str, dependency: &Value) -> bool {
     if !name_of(dependency).starts_with("holdfast") {
         return dependency["kind"] == "build"
             || RESTRICTED.iter().all(|(library, users)| *library != to || has_word(users, from));
+    }
+    // Clippy sends every reader of a watch channel to this crate.
+    if to == "watch" {
+        return !STATE_MACHINE.contains(&from);
     }
     if to == "testkit" {
         return dependency["kind"] == "dev" || has_word("tests fuzz bench", from);

@@ -19,6 +19,7 @@ pub(crate) mod tasks;
 use holdfast_audit::AuditLog;
 use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_dns::AnswersSource;
+use holdfast_watch::WatchExt as _;
 
 use crate::context::tasks::Tasks;
 
@@ -38,7 +39,7 @@ pub(crate) struct AgentContext {
 
 /// Returns `true` if this agent has the leader role, which a partitioned agent can keep for a long time.
 pub(crate) fn is_leader(group: &Group) -> bool {
-    group.status().borrow().role == RaftRole::Leader
+    group.status().read(|status| status.role) == RaftRole::Leader
 }
 
 /// Returns `true` if this agent is the leader and is in contact with a quorum.

@@ -39,6 +39,7 @@ use holdfast_state::access::rbac::{Ask, ReadScope, Rights, is_use_news};
 use holdfast_state::audit::spool::Deed;
 use holdfast_state::{Actor, Command};
 use holdfast_types::logic_version::RBAC;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use http_body::Body as _;
 use http_body_util::BodyExt as _;
@@ -333,7 +334,7 @@ impl Access {
         need: Need,
         ask: &Ask,
     ) -> Result<(), Refusal> {
-        let view = Arc::clone(&self.agreement.view().borrow());
+        let view = self.agreement.view().current();
         if need == Need::Recover {
             // The recovery itself records the use of the binding.
             rights.check_recovery(actor)?;
@@ -363,7 +364,7 @@ impl Access {
 
     /// An answer that ends where its reader may no longer read: streams go on for days.
     fn watch(self: Arc<Self>, body: Body, reader: Reader) -> Body {
-        let has_end = self.judge().view().borrow().rights.first_end(&reader.actor).is_some();
+        let has_end = self.judge().view().current().rights.first_end(&reader.actor).is_some();
         if has_end && !body.is_end_stream() {
             return self.watch_in_silence(body, reader);
         }
@@ -394,11 +395,11 @@ impl Access {
 
     /// Has the group record what it finds when it checks this right.
     async fn record(&self, actor: Actor, ask: Ask) {
-        let logic_version = self.agreement.view().borrow().answers.logic_version;
+        let logic_version = self.agreement.view().current().answers.logic_version;
         if logic_version < RBAC {
             return;
         }
-        let denial = self.judge().view().borrow().rights.check(&actor, &ask).err();
+        let denial = self.judge().view().current().rights.check(&actor, &ask).err();
         let command = Command::CheckRight(ask);
         let label = command.label().to_owned();
         let proposal = Proposal { request_id: None, actor: actor.clone(), command, digest: None };

@@ -20,6 +20,7 @@ use holdfast_audit::{
 use holdfast_state::Actor;
 use holdfast_state::audit::chain::{Head, Record};
 use holdfast_types::Timestamp;
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::v1 as pb;
@@ -394,7 +395,7 @@ async fn next(mut tail: Tail) -> Option<(Result<pb::TailRecordsResponse, Status>
 impl Tail {
     /// Reads the next few records, or waits for one. Records that wait for back-fill are passed over.
     async fn read_on(&mut self) -> Result<(), Refusal> {
-        let end = self.durable.borrow_and_update().sequence;
+        let end = self.durable.current_and_update().sequence;
         if self.told >= end {
             let changed = self.durable.changed().await;
             return changed.map_err(|_| unreadable("it was closed"));

@@ -22,6 +22,7 @@ use holdfast_state::{
 };
 use holdfast_types::spec::{Service, Zone};
 use holdfast_types::{AgentId, GroupId, RequestId, ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 
@@ -70,7 +71,7 @@ pub trait Consensus: Send + Sync + 'static {
 
     /// What DNS answers from: that view, or what other members told since, where this node does not hear the leader.
     fn served(&self) -> Arc<View> {
-        self.view().borrow().clone()
+        self.view().current()
     }
 
     /// The group's time now, which no single wall clock decides. Whatever the state times is read at it.

@@ -11,7 +11,6 @@ pub(crate) mod share_warnings;
 pub(crate) mod validating_hooks;
 
 use std::ops::Bound;
-use std::sync::Arc;
 
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
@@ -21,6 +20,7 @@ use holdfast_state::resources::revision::DeclarationKey;
 use holdfast_state::{Actor, ActorKind, Command, Declared, Rejection, View};
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::TEAM_OWNERSHIP;
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_server::ResourceService;
@@ -274,7 +274,7 @@ fn watch(
                     return Some((vec![Err(closing())], None));
                 }
             }
-            let view = Arc::clone(&views.borrow_and_update());
+            let view = views.current_and_update();
             for (key, _, now) in known.differences(&view.resources) {
                 if is_of(kind, key) && now.is_some_and(|state| resource_has_secret(&state.spec)) {
                     attester.secret_read(&actor, &format!("{}/*", key.kind.noun()));

@@ -32,6 +32,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::{Either, join, try_join};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::listener::{ConnectionLimits, LimitedListener, Port};
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
@@ -146,7 +147,7 @@ pub async fn serve(
     }
     crate::metrics::describe();
     let views = deps.agreement.view();
-    let feed = Arc::new(Feed::new(Arc::clone(&views.borrow())));
+    let feed = Arc::new(Feed::new(views.current()));
     let closing = CancellationToken::new();
     let cluster = config.tls.as_ref().map(|_| deps.facts.identity().cluster);
     let agreement = Arc::clone(&deps.agreement);

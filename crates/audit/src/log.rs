@@ -14,6 +14,7 @@ use holdfast_state::audit::chain::{Head, Record};
 use holdfast_state::audit::retention::Coverage;
 use holdfast_types::GroupId;
 use holdfast_types::logic_version::{AUDIT_PACKING, AUDIT_SEGMENTS};
+use holdfast_watch::WatchExt as _;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -303,7 +304,7 @@ impl AuditLog {
 
     /// The health of the log.
     pub fn health(&self) -> Health {
-        self.shared().health().borrow().clone()
+        self.shared().health().current()
     }
 
     /// The reason for which the log is halted, if it is.

@@ -7,6 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use holdfast_types::GroupId;
+use holdfast_watch::WatchExt as _;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -122,12 +123,12 @@ impl Shared {
     }
 
     pub(crate) fn halted(&self) -> Option<Halted> {
-        match &*self.health.borrow() {
+        self.health.read(|health| match health {
             Health::Halted { reason, mendable } => {
                 Some(Halted { reason: reason.clone(), mendable: *mendable })
             }
             Health::Writable | Health::Backfilling { .. } => None,
-        }
+        })
     }
 
     pub(crate) fn enqueued(&self, records: usize) {

@@ -18,6 +18,7 @@ use std::io;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
@@ -147,7 +148,7 @@ impl CurrentGeneration {
 
     /// Whether this member has heard of a later generation, and has not entered it.
     pub(crate) fn is_superseded(&self) -> bool {
-        self.superseded_by.borrow().is_some()
+        self.superseded_by.current().is_some()
     }
 
     /// Enters the generation that has superseded this one, with the log as it is. Errors: nothing has changed.
@@ -248,7 +249,7 @@ impl CurrentGeneration {
     /// Returns `true` if this is the generation of a restore that waits here, and has it ordered.
     pub(crate) fn is_called_by(&self, generation: u64) -> bool {
         let waits = self.staged().or(self.ordered_restore()) == Some(generation)
-            && self.superseded_by.borrow().is_none_or(|by| by < generation);
+            && self.superseded_by.current().is_none_or(|by| by < generation);
         if waits {
             self.called_by.send_replace(Some(generation));
         }
@@ -291,7 +292,7 @@ impl CurrentGeneration {
         if generation <= self.number() || self.log.get().is_none_or(LogStore::is_new) {
             return;
         }
-        if self.superseded_by.borrow().is_some_and(|by| by >= generation) {
+        if self.superseded_by.current().is_some_and(|by| by >= generation) {
             return;
         }
         // Whoever forgets it at a restart is told again.

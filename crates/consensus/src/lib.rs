@@ -30,6 +30,7 @@ mod log_store;
 mod metrics;
 mod network;
 mod promises;
+mod raft_watch;
 mod recovery;
 mod restoration;
 mod rt;

@@ -20,7 +20,6 @@ use data_encoding::HEXLOWER_PERMISSIVE;
 use holdfast_state::{Actor, Command, Entry};
 use holdfast_types::AgentId;
 use openraft::EntryPayload;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::entry::RaftEntry as _;
 use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{IOFlushed, RaftLogReader as _, RaftLogStorage as _};
@@ -32,6 +31,7 @@ use crate::codec::{decode, encode};
 use crate::generation::CurrentGeneration;
 use crate::group::Raft;
 use crate::log_store::LogStore;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::rt::Rt;
 use crate::types::{Blob, LogId, Membership, NodeRecord, RaftEntry, Types, Vote};
 
@@ -144,11 +144,11 @@ impl Recovery {
         log: &LogStore,
         generation: &CurrentGeneration,
     ) -> Result<()> {
-        let term = raft.metrics().borrow_watched().current_term;
+        let term = raft.metrics().read(|metrics| metrics.current_term);
         let leader = LeaderId::new(term + 1, NO_AGENT);
         // A former leader steps down first, so that the end of the log no longer moves.
         append(raft, leader, None, Vec::new()).await?;
-        let known = raft.metrics().borrow_watched().last_log_index;
+        let known = raft.metrics().read(|metrics| metrics.last_log_index);
         let last = log.last_id().filter(|last| Some(last.index) >= known);
         let last =
             last.ok_or_else(|| Error::other("the Raft log ends before the snapshot's index"))?;

@@ -15,6 +15,7 @@ use holdfast_testkit::TestClock;
 use holdfast_testkit::network::Network;
 use holdfast_types::seam::Entropy;
 use holdfast_types::{AgentId, GroupId, RequestId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerAddress, PeerHandler, PeerRefusal, RefusalReason, Sender, Wire,
@@ -501,7 +502,7 @@ impl Cluster {
     }
 
     pub(crate) fn status(&self, id: u64) -> GroupStatus {
-        self.group(id).status().borrow().clone()
+        self.group(id).status().current()
     }
 
     /// Waits for a leader among `ids` that has a quorum and began its term.
@@ -547,7 +548,7 @@ impl Cluster {
     }
 
     pub(crate) fn view(&self, id: u64) -> Arc<View> {
-        self.group(id).view().borrow().clone()
+        self.group(id).view().current()
     }
 
     /// Proposes zone `number` from agent `at`.

@@ -12,6 +12,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse as _, Response};
 use futures_util::stream::{self, StreamExt as _};
+use holdfast_watch::WatchExt as _;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -88,7 +89,7 @@ impl Live {
         while let Some(metadata) = self.credentials() {
             let pulse = self.chooser.choose(&metadata).await;
             let version = pulse.map(|(_, pulse)| pulse.version()).unwrap_or_default();
-            if *self.version.borrow() != version {
+            if self.version.current() != version {
                 self.version.send_replace(version);
             }
             sleep(POLL_EVERY).await;

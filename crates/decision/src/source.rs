@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use holdfast_failover::serving::{Decision, Decisions};
 use holdfast_types::{GroupId, ServiceId};
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 
 use crate::missing::Missing;
@@ -69,7 +70,7 @@ impl Source {
     }
 
     pub(crate) fn latest(&self) -> Arc<Decisions> {
-        Arc::clone(&self.decisions.borrow())
+        self.decisions.current()
     }
 
     /// Looks up a target, and warns if it does not exist.

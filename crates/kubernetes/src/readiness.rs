@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use holdfast_watch::WatchExt as _;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 
@@ -40,7 +41,7 @@ impl Readiness {
 
     /// Returns `true` if the API server responded to the last ping.
     pub(crate) fn sees_cluster(&self) -> bool {
-        !self.0.borrow().contains_key(API_SERVER)
+        !self.0.read(|problems| problems.contains_key(API_SERVER))
     }
 
     /// Marks each kind as not listed yet.
@@ -61,7 +62,7 @@ impl Readiness {
     pub(crate) async fn serve(&self, listener: TcpListener) -> std::io::Result<()> {
         let problems = self.0.subscribe();
         let ready = move || {
-            let problems = problems.borrow();
+            let problems = problems.current();
             let lines = problems.iter().map(|(part, problem)| format!("{part}: {problem}\n"));
             std::future::ready(match problems.is_empty() {
                 true => (StatusCode::OK, "ready\n".to_owned()),

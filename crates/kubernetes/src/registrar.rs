@@ -11,6 +11,7 @@ use holdfast_client::stubs;
 use holdfast_failover::registration::PoolEndpoint;
 use holdfast_types::ServiceId;
 use holdfast_types::time::millis;
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::watch;
@@ -69,7 +70,7 @@ impl<'a> Registrar<'a> {
     ) {
         loop {
             self.refusals.retain(|refusal| refusal.until > Instant::now());
-            let inventory = changes.borrow_and_update().clone();
+            let inventory = changes.current_and_update();
             let agents = self.agents;
             let lease = self.lease.clone();
             let regions = self.regions.clone();

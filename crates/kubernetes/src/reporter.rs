@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
+use holdfast_watch::ReceiverExt as _;
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::runtime::events::{Event, EventType, Recorder};
@@ -26,7 +27,7 @@ const NOTE_BYTES: usize = 1024;
 pub(crate) async fn run(client: &Client, mut changes: watch::Receiver<Reports>) {
     let mut published: BTreeMap<Key, (Report, Instant)> = BTreeMap::new();
     while changes.changed().await.is_ok() {
-        let reports = changes.borrow_and_update().clone();
+        let reports = changes.current_and_update();
         published.retain(|key, (old, at)| {
             reports.get(key).is_some_and(|new| new.uid == old.uid)
                 && (old.outcome.is_ok() || at.elapsed() < REMINDER)

@@ -9,6 +9,7 @@ use std::net::{IpAddr, ToSocketAddrs as _};
 use std::sync::Arc;
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
@@ -72,7 +73,7 @@ impl Names {
         let (known, mut lookup) = self.begin(host);
         let limit = if known.is_some() { BRIEF_LOOKUP } else { limit };
         drop(timeout(limit, lookup.wait_for(Option::is_some)).await);
-        let outcome = lookup.borrow().clone();
+        let outcome = lookup.current();
         let found = outcome
             .unwrap_or_else(|| Err("the DNS lookup of its host name got no response".into()));
         found.or_else(|why| known.ok_or(why))

@@ -29,6 +29,7 @@ use holdfast_failover::stagger::Stagger;
 use holdfast_types::seam::Clock;
 use holdfast_types::spec::Address;
 use holdfast_types::{AgentName, Timestamp};
+use holdfast_watch::ReceiverExt as _;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinSet;
@@ -232,7 +233,7 @@ impl Scheduler {
         views.mark_changed();
         let views = stream::unfold(views, |mut views| async move {
             views.changed().await.ok()?;
-            let latest: Arc<V> = views.borrow_and_update().clone();
+            let latest: Arc<V> = views.current_and_update();
             Some((latest as Arc<dyn FailoverView>, views))
         });
         self.run_loop(views.fuse().boxed(), cancel)

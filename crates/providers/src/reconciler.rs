@@ -23,6 +23,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use holdfast_dns::beside_other_tasks;
 use holdfast_ops::resource::DnsProvider;
+use holdfast_watch::ReceiverExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -51,7 +52,7 @@ pub async fn reconcile(
     let mut schedule = Schedule::new(spec, Owner::new(spec, cluster)?, provider.limits());
     let mut background = BackgroundRequest::Idle;
     loop {
-        let newest = desired.borrow_and_update().clone();
+        let newest = desired.current_and_update();
         let step = beside_other_tasks(|| {
             schedule.follow(newest);
             match background.take_result() {

@@ -15,6 +15,7 @@ use futures_util::stream::FuturesOrdered;
 use holdfast_dns::beside_other_tasks;
 use holdfast_ops::resource::DnsProvider;
 use holdfast_types::{AgentId, DnsName};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, timeout};
@@ -165,7 +166,7 @@ impl<'a> Router<'a> {
 
     /// Changes to the next route that works, unless the current one does.
     async fn switch_to_working_route(&self, fence: &DnsName) {
-        let current = *self.route.borrow();
+        let current = self.route.current();
         let mut routes = vec![None];
         routes.extend(self.relays.agents().into_iter().map(Some));
         // A refused route may pass the test, so each search continues where the last one ended.
@@ -228,7 +229,7 @@ impl<'a> Router<'a> {
     /// Sends a request on the current route, and gives up if that changes.
     async fn send(&self, request: Request) -> Result<Response, Failure> {
         let mut routes = self.route.subscribe();
-        let route = *routes.borrow_and_update();
+        let route = routes.current_and_update();
         let watchdog = async {
             sleep(SLOW_RESPONSE_THRESHOLD).await;
             self.needs_test.notify_one();

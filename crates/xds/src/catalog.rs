@@ -6,6 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_failover::serving::{Decision, Decisions};
 use holdfast_types::{GroupId, ServiceId, SharedMap};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -88,8 +89,8 @@ pub(crate) async fn follow(
 ) {
     let mut before = Arc::default();
     loop {
-        let now = Arc::clone(&decisions.borrow_and_update());
-        let next = catalogs.borrow().updated(&before, &now);
+        let now = decisions.current_and_update();
+        let next = catalogs.current().updated(&before, &now);
         catalogs.send_replace(Arc::new(next));
         before = now;
         if let Ok(Err(_)) = timeout(TICK, decisions.changed()).await {

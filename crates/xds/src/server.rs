@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::stream::{self, BoxStream, StreamExt as _};
 use holdfast_failover::serving::Decisions;
+use holdfast_watch::ReceiverExt as _;
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
 use hyper::header::{CONTENT_TYPE, HeaderValue};
@@ -106,7 +107,7 @@ impl Server {
             ));
         }
         let mut catalogs = self.catalogs.clone();
-        let catalog = Arc::clone(&catalogs.borrow_and_update());
+        let catalog = catalogs.current_and_update();
         let mut session = Session::open(&self.shared, client, catalog)?;
         session.peer = self.peer;
         Ok(Stream { session, catalogs, requests: Requests::new(request.into_body()) })
@@ -131,7 +132,7 @@ impl Stream {
                 biased;
                 changed = self.catalogs.changed() => {
                     changed.map_err(|_| Status::unavailable("this agent is stopping"))?;
-                    let catalog = Arc::clone(&self.catalogs.borrow_and_update());
+                    let catalog = self.catalogs.current_and_update();
                     self.session.update(catalog)?;
                 }
                 request = self.requests.next() => self.session.handle(&request?)?,

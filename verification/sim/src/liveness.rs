@@ -8,6 +8,7 @@ use holdfast_failover::status::ServiceStatus;
 use holdfast_state::State;
 use holdfast_types::spec::{Address, Service};
 use holdfast_types::{AgentId, PoolName};
+use holdfast_watch::WatchExt as _;
 
 use crate::catalogue::{self, SHOP};
 use crate::members;
@@ -48,7 +49,7 @@ pub(crate) async fn agreement(stage: &Stage) -> Result<Duration, String> {
         let Some(leader) = stage.leader() else { return false };
         let states: Vec<_> = running.iter().map(|(_, live)| live.group.state_hash()).collect();
         let settled = running.iter().zip(&states).all(|((id, live), (_, _, head))| {
-            let status = live.group.status().borrow().clone();
+            let status = live.group.status().current();
             let checked = stage.oracle.progress(*id).1 == head.length;
             status.leader == Some(leader)
                 && status.quorum_ok

@@ -13,6 +13,7 @@ use holdfast_agent::{AgentConfig, AgentSeams, AuditStorage, RunningAgent};
 use holdfast_consensus::{Damage, Fatal, Group, Storage};
 use holdfast_failover::answers::Answers;
 use holdfast_types::{AgentId, GroupId};
+use holdfast_watch::WatchExt as _;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -206,8 +207,8 @@ impl Machine {
     /// Whether its region's group has stopped on it, and the global one exactly if `both`.
     pub(crate) fn is_refused(&self, both: bool) -> bool {
         let Some(Running { agent, .. }) = &self.running else { return false };
-        let has_stopped = |group: &Group| group.status().borrow().halted.is_some();
-        let region = agent.region().borrow().as_ref().map(|tier| has_stopped(&tier.group));
+        let has_stopped = |group: &Group| group.status().read(|status| status.halted.is_some());
+        let region = agent.region().current().map(|tier| has_stopped(&tier.group));
         region == Some(true) && has_stopped(&agent.group) == both
     }
 

@@ -19,6 +19,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{self, BoxStream};
 use holdfast_agent::world::{Message, PeerAddress, PeerHandler, Sender, Wire, WireError};
 use holdfast_types::{AgentId, GroupId};
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
@@ -172,7 +173,7 @@ impl Net {
         let mut state = self.lock();
         change(&mut state);
         let alive = state.alive.keys().copied().collect();
-        let held = self.0.held.borrow().clone();
+        let held = self.0.held.current();
         let State { cut, storm, groups, .. } = &mut *state;
         let storm = storm.is_some();
         for (members, reach) in groups.values_mut() {
@@ -184,7 +185,7 @@ impl Net {
     /// Waits while the agent is paused.
     async fn awake(&self, agent: AgentId) {
         let mut held = self.0.held.subscribe();
-        if held.borrow().contains(&agent) {
+        if held.read(|held| held.contains(&agent)) {
             self.0.coverage.felt("pause");
             // The sender lives as long as the network.
             let _ = held.wait_for(|held| !held.contains(&agent)).await;

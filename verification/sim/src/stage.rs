@@ -10,6 +10,7 @@ use holdfast_consensus::{Group, RaftRole};
 use holdfast_state::View;
 use holdfast_types::spec::Service;
 use holdfast_types::{AgentId, GroupId};
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -42,7 +43,7 @@ pub(crate) struct Live {
 
 impl Live {
     pub(crate) fn view(&self) -> Arc<View> {
-        self.group.view().borrow().clone()
+        self.group.view().current()
     }
 }
 
@@ -208,9 +209,7 @@ impl Stage {
     /// Who leads with a quorum, where anybody does.
     pub(crate) fn leader(&self) -> Option<AgentId> {
         let leads = |live: &Live| {
-            let status = live.group.status();
-            let status = status.borrow();
-            status.role == RaftRole::Leader && status.quorum_ok
+            live.group.status().read(|status| status.role == RaftRole::Leader && status.quorum_ok)
         };
         self.running().into_iter().find(|(_, live)| leads(live)).map(|(id, _)| id)
     }
@@ -252,7 +251,7 @@ impl Stage {
     /// How every agent stands, for people.
     pub(crate) fn standing(&self) -> String {
         let describe = |(id, live): (AgentId, Live)| {
-            let status = live.group.status().borrow().clone();
+            let status = live.group.status().current();
             let (index, hash, head) = live.group.state_hash();
             let halted = status.halted.map_or_else(String::new, |why| format!(" halted: {why}"));
             format!(

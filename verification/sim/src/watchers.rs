@@ -23,6 +23,7 @@ use holdfast_state::analysis::invariant::Observed;
 use holdfast_state::audit::chain::{Hash, Record};
 use holdfast_types::spec::{Address, RecordData, Service};
 use holdfast_types::{AgentId, Epoch, ServiceId};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -79,7 +80,7 @@ impl Watched {
     async fn collect(self, sender: mpsc::Sender<Seen>) {
         let mut views = self.group.view();
         loop {
-            let view = views.borrow_and_update().clone();
+            let view = views.current_and_update();
             let (index, hash, _) = self.group.state_hash();
             // Index 0 is that of the empty state, and also that of Raft's first entry.
             let hash = (index > 0 && index == view.answers.index).then_some(hash);
@@ -116,7 +117,7 @@ impl Watched {
 
     /// S5 and S7: how far the agent is, and what that means as it stands to the group.
     fn note_stand(&self, served: u64) {
-        let committed = self.group.status().borrow().committed;
+        let committed = self.group.status().read(|status| status.committed);
         self.oracle.stands(self.agent, self.net.connectivity(self.agent), served, committed);
     }
 

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_consensus::Group;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::ca::Authority;
 use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
 use holdfast_wire::pb::v1::{RenewCertificateRequest, RenewCertificateResponse};
@@ -102,7 +103,7 @@ async fn renew_after_ca_rotation(group: &Group, material: &TlsMaterial, file: &P
         material.signer().is_earlier_in_bundle(ca, bundle) && ca.is_cluster_authority(cluster)
     };
     let Some(successor) = bundle.iter().rfind(is_successor) else { return false };
-    let members = group.status().borrow().members.clone();
+    let members = group.status().read(|status| status.members.clone());
     for voter in members.iter().filter(|member| member.voter) {
         let request = RenewCertificateRequest { authorities_only: true };
         let trust = ask(&voter.api_address, material, request).await;
@@ -122,7 +123,7 @@ async fn renew_after_ca_rotation(group: &Group, material: &TlsMaterial, file: &P
 }
 
 async fn renew(group: &Group, material: &TlsMaterial, file: &Path) -> Result<(), String> {
-    let members = group.status().borrow().members.clone();
+    let members = group.status().read(|status| status.members.clone());
     let mut failures = Vec::new();
     for voter in members.iter().filter(|member| member.voter) {
         match request_renewal(&voter.api_address, material, file).await {

@@ -9,6 +9,7 @@ use holdfast_seal::{KEY_LENGTH, SealingKeys};
 use holdfast_state::Actor;
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::SEVERAL_ISSUERS;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::credential_service_client::CredentialServiceClient;
 use tonic::metadata::MetadataMap;
@@ -27,7 +28,7 @@ pub(crate) struct ConsoleSessions {
 impl ConsoleSessions {
     /// Sessions stay local to one process until the cluster can record that they have ended.
     fn are_shared(&self) -> bool {
-        self.single_sign_on.group.view().borrow().answers.logic_version >= SEVERAL_ISSUERS
+        self.single_sign_on.group.view().current().answers.logic_version >= SEVERAL_ISSUERS
     }
 
     /// Returns the keys with which all agents seal and open sessions.
@@ -49,11 +50,11 @@ impl SessionBackend for ConsoleSessions {
     }
 
     fn groups_with_role_bindings(&self, user: &Actor) -> Vec<String> {
-        self.single_sign_on.group.view().borrow().rights.with_bound_groups(user).groups
+        self.single_sign_on.group.view().current().rights.with_bound_groups(user).groups
     }
 
     fn has_ended(&self, session: &Session) -> bool {
-        let view = self.single_sign_on.group.view().borrow().clone();
+        let view = self.single_sign_on.group.view().current();
         view.credentials.is_session_ended(&session.user(), session.started_at)
     }
 

@@ -11,6 +11,7 @@ use holdfast_state::access::credentials::{CredentialChange, Credentials};
 use holdfast_state::access::inventory::KnownCertificate;
 use holdfast_types::Timestamp;
 use holdfast_types::logic_version::CREDENTIAL_INVENTORY;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::tls::{CertificateFacts, SeenCertificate, ServerTls};
 use tokio::time::{Instant, sleep};
 
@@ -50,7 +51,7 @@ impl CertificateInventoryReporter {
         if self.roots != material.authorities() {
             *self = Self { roots: material.authorities().to_vec(), ..Self::default() };
         }
-        let known = group.view().borrow().credentials.clone();
+        let known = group.view().current().credentials.clone();
         let mut sightings = tls.seen_certificates();
         sightings.retain(|one| !tls.is_certificate_revoked(one.certificate()));
         let certificates = self.unrecorded_certificates(&sightings, &known, group.time());

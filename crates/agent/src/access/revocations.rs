@@ -14,6 +14,7 @@ use holdfast_state::View;
 use holdfast_state::access::credentials::canonical_serial;
 use holdfast_state::access::revocation_list::{RevocationList, RevocationRule};
 use holdfast_types::Timestamp;
+use holdfast_watch::WatchExt as _;
 use tokio::time::timeout;
 
 use crate::access::certificate_reload::CertificateReloader;
@@ -88,7 +89,7 @@ async fn follow(group: &Group, tls: &CertificateReloader) {
     let mut stored = Revoked::read(tls.data_dir());
     let (mut known, mut views, mut has_failed) = (stored.clone(), group.steady_view(), false);
     loop {
-        let (view, relayed) = (views.borrow().clone(), group.relayed().borrow().clone());
+        let (view, relayed) = (views.current(), group.relayed().current());
         known.learn(&view);
         known.learn(&relayed);
         tls.enforce_revocations(known.list());

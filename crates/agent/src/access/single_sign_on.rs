@@ -11,6 +11,7 @@ use holdfast_consensus::Group;
 use holdfast_oidc::{Issuer, IssuerKind, Issuers, OidcError, Provider};
 use holdfast_state::{Actor, ActorKind};
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 
 use crate::config::AgentConfig;
 use crate::context::AgentContext;
@@ -59,7 +60,7 @@ impl SingleSignOn {
 
     /// Returns the actor of a user's request. Errors: older agents would apply wildcards to it.
     pub(crate) fn actor(&self, user: &Actor) -> Result<Actor, &'static str> {
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         if !view.rights.is_single_sign_on(user) {
             return Err(UPGRADE_PENDING_MESSAGE);
         }

@@ -13,6 +13,7 @@ use holdfast_backup::store::Store;
 use holdfast_consensus::Group;
 use holdfast_state::audit::chain::Head;
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::tls::DocumentSignature;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep, timeout};
@@ -130,7 +131,7 @@ impl Target {
         let (mut written, mut due) = (Head::EMPTY, Instant::now());
         loop {
             sleep(LOOK_EVERY).await;
-            let head = group.view().borrow().audit.unwrap_or(Head::EMPTY);
+            let head = group.view().current().audit.unwrap_or(Head::EMPTY);
             if !is_leader(group) {
                 problems.set(self.place, None);
                 continue;

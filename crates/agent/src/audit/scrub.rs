@@ -22,6 +22,7 @@ use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::logic_version::ATTESTATIONS;
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, RequestId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
@@ -185,7 +186,7 @@ impl AuditScrubber {
         if group.logic_version() < ATTESTATIONS {
             return false;
         }
-        let replicated = group.view().borrow().audit.map_or(0, |head| head.length);
+        let replicated = group.view().current().audit.map_or(0, |head| head.length);
         let command = Command::Attest(Attestation::StoreAltered {
             first: alteration.first,
             last: alteration.last.unwrap_or(replicated),

@@ -25,6 +25,7 @@ use holdfast_audit::{AppendError, AuditLog, Halted};
 use holdfast_consensus::AuditSink;
 use holdfast_state::audit::chain::{Head, Record};
 use holdfast_state::log::event::Event;
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -203,7 +204,7 @@ impl AuditWriter {
     async fn carry(&self, parcels: &[PendingWrite]) -> Result<(), Halted> {
         match parcels {
             [PendingWrite::Reach(head)] => {
-                let through = self.log.durable().borrow().index;
+                let through = self.log.durable().current().index;
                 self.log.set_head(*head, through).await
             }
             [PendingWrite::Skipped(head)] => self.log.skip_to(*head).await,
@@ -400,7 +401,7 @@ impl AuditSink for AuditWriter {
     }
 
     fn durable_index(&self) -> u64 {
-        self.log.durable().borrow().index.max(self.on_quorum.load(Ordering::Relaxed))
+        self.log.durable().current().index.max(self.on_quorum.load(Ordering::Relaxed))
     }
 
     fn refuse_mutations(&self) -> Option<String> {

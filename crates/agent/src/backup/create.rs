@@ -19,6 +19,7 @@ use holdfast_consensus::Group;
 use holdfast_seal::Sealer;
 use holdfast_state::Snapshot;
 use holdfast_state::audit::chain::Head;
+use holdfast_watch::WatchExt as _;
 
 pub(crate) use stream::BackupStreamer;
 
@@ -87,7 +88,7 @@ impl BackupCreator {
 
     async fn prepare(&self, since: Since) -> Result<PreparedBackup, CreateBackupError> {
         // Read before the copy, so that the state is no older than they say.
-        let quorum = self.group.status().borrow().quorum_ok;
+        let quorum = self.group.status().read(|status| status.quorum_ok);
         let known_until = self.group.known_until();
         let state = self.group.applied_state();
         if state.index == 0 {

@@ -15,6 +15,7 @@ use holdfast_state::access::credentials::{CredentialChange, JoinToken};
 use holdfast_state::cluster::membership::{self, MembershipChange};
 use holdfast_state::{Actor, Command, Snapshot};
 use holdfast_types::hash::Hash;
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use crate::context::is_leader;
@@ -39,7 +40,7 @@ async fn keep_looking(group: &Group) {
         if !is_leader(group) {
             continue;
         }
-        let known = group.view().borrow().credentials.clone();
+        let known = group.view().current().credentials.clone();
         refusals.retain(|digest, _| known.token(digest).is_some());
         let asked: Vec<_> = known.tokens.values().map(|token| next_step(group, token)).collect();
         for step in join_all(asked).await {
@@ -65,7 +66,7 @@ async fn next_step<'a>(
 ) -> Option<(&'a JoinToken, Option<MembershipChange>)> {
     token.claim?;
     let (id, invited) = (token.id, &token.invitation.member);
-    let status = group.status().borrow().clone();
+    let status = group.status().current();
     let member = status.members.iter().find(|one| one.id == id && one.name == invited.name);
     if member.is_some_and(|member| member.voter || !token.invitation.voter) {
         return Some((token, None));

@@ -8,6 +8,7 @@ use holdfast_consensus::Group;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::logic_version::MEMBER_NAME_SERVERS;
 use holdfast_types::spec::NameServer;
+use holdfast_watch::ReceiverExt as _;
 use tokio::time::sleep;
 
 use crate::config::{AgentConfig, Listen, Node};
@@ -27,17 +28,18 @@ async fn declare((group, node, listen): (Group, Node, Listen)) {
     let mut status = group.status();
     let is_wildcard = listen.peer.ip().is_unspecified();
     loop {
-        let advertised = status
-            .borrow_and_update()
-            .members
-            .iter()
-            .find(|member| is_wildcard && member.id == node.id)
-            .and_then(|member| member.address.parse::<SocketAddr>().ok());
+        let advertised = status.read_and_update(|status| {
+            status
+                .members
+                .iter()
+                .find(|member| is_wildcard && member.id == node.id)
+                .and_then(|member| member.address.parse::<SocketAddr>().ok())
+        });
         let peer = advertised.unwrap_or(listen.peer).ip();
         let addresses =
             reachable_dns_addresses(&listen.dns, peer, is_wildcard, &node.public_addresses);
         let differs = {
-            let view = views.borrow_and_update();
+            let view = views.current_and_update();
             view.answers.logic_version >= MEMBER_NAME_SERVERS
                 && view.dns_addresses.get(&node.id).is_some_and(|known| *known != addresses)
         };

@@ -15,6 +15,7 @@ use holdfast_consensus::{GroupStatus, MemberStatus, RaftRole};
 use holdfast_ops::alert::{AlertFamily, AlertKey};
 use holdfast_state::View;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::replica_check::ReplicaChecker;
@@ -105,7 +106,7 @@ async fn keep_looking((replicas, probing): (Arc<ReplicaChecker>, Arc<ProbeRunner
     loop {
         sleep(LOOK_EVERY).await;
         replicas.doubts.store(probing.doubts_itself(), Ordering::Relaxed);
-        let status = group.status().borrow().clone();
+        let status = group.status().current();
         // Under load nobody has the very last entry, so an heir needs those of the look before.
         let goal = Some(std::mem::replace(&mut committed, status.committed));
         let Some((place, heirs)) = survey(&replicas, &status) else {
@@ -140,7 +141,7 @@ fn survey(
     let all = replicas.last_standings().into_iter().chain([(replicas.me(), replicas.standing())]);
     let said: Vec<MemberReport> =
         all.map(|(id, it)| MemberReport { id, doubts: it.doubts, writable: it.writable }).collect();
-    let view = replicas.group.view().borrow().clone();
+    let view = replicas.group.view().current();
     Survey { status, view: &view, said: &said }.heirs(replicas.me())
 }
 

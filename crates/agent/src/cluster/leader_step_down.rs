@@ -20,6 +20,7 @@ use std::time::Duration;
 use holdfast_consensus::{AuditSink as _, GroupStatus, RaftRole};
 use holdfast_failover::status::Agent;
 use holdfast_types::AgentId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -109,7 +110,7 @@ impl LeaderStepDown {
             reign: None,
         };
         loop {
-            let seen = status.borrow_and_update().clone();
+            let seen = status.current_and_update();
             health.mark_unchanged();
             tokio::select! {
                 biased;
@@ -128,7 +129,7 @@ impl LeaderStepDown {
 
     async fn look(&self, status: &GroupStatus, memory: &mut StepDownState) {
         let now = Instant::now();
-        let enough = enough(self.replicas.group.view().borrow().settings.warm_up);
+        let enough = enough(self.replicas.group.view().current().settings.warm_up);
         if status.leader.is_some() {
             memory.reign = Some(LeaderTenure::after(memory.reign, status.term, enough, now));
         }
@@ -175,7 +176,7 @@ impl LeaderStepDown {
         now: Instant,
         memory: &mut StepDownState,
     ) -> Option<String> {
-        let view = self.replicas.group.view().borrow().clone();
+        let view = self.replicas.group.view().current();
         let mut agents = BTreeMap::clone(&view.agents);
         // Those that do not probe report all the same.
         agents.values_mut().for_each(|one| one.observer |= !view.roles_of(one.id).prober);

@@ -11,6 +11,7 @@ use holdfast_state::cluster::membership::MembershipChange;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::GroupId;
 use holdfast_types::logic_version::AGENT_ROLES;
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use crate::config::{AgentConfig, Node, misplaced};
@@ -33,7 +34,7 @@ pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
         tasks.run("learners", (group.clone(), learners), add_learners);
     }
     if let Some(why) =
-        misplaced(&config.cluster).filter(|_| group.view().borrow().voters.is_empty())
+        misplaced(&config.cluster).filter(|_| group.view().current().voters.is_empty())
     {
         tracing::warn!(why, "the initial members are poorly distributed across regions");
     }

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use holdfast_consensus::Group;
+use holdfast_watch::WatchExt as _;
 
 use crate::config::{AgentConfig, Tls};
 use crate::context::tasks::Tasks;
@@ -22,7 +23,7 @@ pub(crate) fn begin(tasks: &Tasks, group: &Group, config: &AgentConfig) {
         let mut written = String::new();
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            let members = group.status().borrow().members.clone();
+            let members = group.status().read(|status| status.members.clone());
             let text: String =
                 members.iter().flat_map(|member| [member.api_address.as_str(), "\n"]).collect();
             // An agent that has lost its data knows no members, and the CLI needs them to repair it.

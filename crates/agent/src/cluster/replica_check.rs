@@ -19,6 +19,7 @@ use holdfast_consensus::{AuditSink as _, Group, Rules};
 use holdfast_state::Sum;
 use holdfast_state::audit::chain::Record;
 use holdfast_types::{AgentId, Timestamp};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::agent::{ReplicaStatus, decode_audit_records, encode_audit_range};
 use holdfast_wire::peer::MessageKind;
 use parking_lot::{Mutex, MutexGuard};
@@ -120,9 +121,9 @@ impl ReplicaChecker {
     pub(crate) fn standing(&self) -> ReplicaStatus {
         let Rules { known, since } = self.group.rules();
         ReplicaStatus {
-            index: self.group.status().borrow().applied,
+            index: self.group.status().read(|status| status.applied),
             audit: self.audit.head(),
-            stored: self.audit.durable().borrow().index,
+            stored: self.audit.durable().current().index,
             writable: self.bridge.refuse_mutations().is_none(),
             logic_version: known,
             logic_version_since: since,
@@ -133,7 +134,7 @@ impl ReplicaChecker {
 
     /// Why the leader refuses changes; `None` if it takes them, or nobody leads.
     pub(crate) fn changes_refused(&self) -> Option<String> {
-        let leader = self.group.status().borrow().leader?;
+        let leader = self.group.status().read(|status| status.leader)?;
         if leader == self.me() {
             return self.bridge.refuse_mutations();
         }
@@ -161,7 +162,10 @@ impl ReplicaChecker {
                 () = cancel.cancelled() => return,
                 () = tokio::time::sleep(self.group.calm_pause(COMPARE_EVERY)) => {}
             }
-            let has_moved_traffic = failovers.borrow_and_update().has_changed();
+            let has_moved_traffic = failovers.has_changed().unwrap_or(false);
+            if has_moved_traffic {
+                failovers.mark_unchanged();
+            }
             if !deferral.should_defer(has_moved_traffic) {
                 self.sums.follow(&self.group, &mut sum);
             }
@@ -186,7 +190,7 @@ impl ReplicaChecker {
         let standings = self.ask().await;
         self.bridge.note_quorum(self.stored_on_quorum(&standings));
         let furthest = standings.values().map(|standing| standing.index).max();
-        let applied = self.group.status().borrow().applied;
+        let applied = self.group.status().read(|status| status.applied);
         self.lag.note((generation, applied), furthest.unwrap_or(0));
         let against = |contradicts: &dyn Fn(&ReplicaStatus) -> Option<bool>| -> Vec<AgentId> {
             let against = standings.iter().filter(|(_, told)| contradicts(told) == Some(true));
@@ -218,9 +222,8 @@ impl ReplicaChecker {
     }
 
     fn stored_on_quorum(&self, standings: &BTreeMap<AgentId, ReplicaStatus>) -> u64 {
-        let own = self.audit.durable().borrow().index;
-        let status = self.group.status();
-        let status = status.borrow();
+        let own = self.audit.durable().current().index;
+        let status = self.group.status().current();
         let voters = status.members.iter().filter(|member| member.voter);
         let stored = voters.map(|member| {
             if self.peers.is_self(member.id) {
@@ -248,8 +251,8 @@ impl ReplicaChecker {
     pub(crate) async fn fill(self: Arc<Self>, cancel: CancellationToken) {
         let mut health = self.audit.watch_health();
         loop {
-            let missing = match &*health.borrow_and_update() {
-                Health::Backfilling { missing } => Some(missing.clone()),
+            let missing = match health.current_and_update() {
+                Health::Backfilling { missing } => Some(missing),
                 Health::Writable | Health::Halted { .. } => None,
             };
             if let Some(range) = missing {

@@ -20,6 +20,7 @@ use holdfast_consensus::{Group, MemberStatus, Rules};
 use holdfast_state::{Actor, Command, State, View};
 use holdfast_types::logic_version::REGION_GROUPS;
 use holdfast_types::{AgentId, Timestamp};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::agent::ReplicaStatus;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -100,7 +101,7 @@ impl UpgradeGate {
 
     fn outlook_of(&self, standings: &BTreeMap<AgentId, ReplicaStatus>) -> Option<Upgrade> {
         let group = &self.replicas.group;
-        let members = group.status().borrow().members.clone();
+        let members = group.status().read(|status| status.members.clone());
         let own = (self.replicas.me(), group.rules());
         outlook(group.logic_version(), self.replicas.began(), own, &members, standings)
     }
@@ -112,7 +113,7 @@ impl UpgradeGate {
             // The sender lives as long as the group.
             while status.wait_for(leads).await.is_ok() {
                 let (mut pause, begun) = (FIRST_LOOK, Instant::now());
-                while leads(&status.borrow_and_update()) {
+                while status.read_and_update(leads) {
                     self.raise_if_due().await;
                     self.open_if_settled(begun.elapsed());
                     tokio::time::sleep(pause).await;
@@ -143,8 +144,8 @@ impl UpgradeGate {
             return (version > group.logic_version()).then_some(version);
         }
         let (wait, now, is_new) = {
-            let view = group.view();
-            let (view, term) = (view.borrow(), group.status().borrow().term);
+            let view = group.view().current();
+            let term = group.status().read(|status| status.term);
             let is_new = is_new(&view, self.replicas.began(), term);
             (view.settings.upgrade_wait(), view.answers.at, is_new)
         };

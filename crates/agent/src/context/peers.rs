@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_consensus::Group;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, MessageKind, PeerAddress, Wire, WireError};
 
 /// The way to the other members. Clones share it.
@@ -34,17 +35,16 @@ impl Peers {
 
     /// The other members.
     pub(crate) fn others(&self) -> Vec<AgentId> {
-        let status = self.group.status();
-        let status = status.borrow();
-        status.members.iter().map(|member| member.id).filter(|id| *id != self.agent).collect()
+        self.group.status().read(|status| {
+            status.members.iter().map(|member| member.id).filter(|id| *id != self.agent).collect()
+        })
     }
 
     /// Returns `true` if a member has stopped reporting, or a drill has isolated or stopped it.
     ///
     /// Calls to such a member try to connect one after another, so even refusals add up to seconds.
     pub(crate) fn is_presumed_unreachable(&self, member: AgentId) -> bool {
-        let view = self.group.view();
-        let view = view.borrow();
+        let view = self.group.view().current();
         view.agents.get(&member).is_some_and(|agent| agent.observer && agent.heard.is_none())
             || view
                 .drills
@@ -64,7 +64,7 @@ impl Peers {
 
     /// How many members there are.
     pub(crate) fn count(&self) -> usize {
-        self.group.status().borrow().members.len()
+        self.group.status().read(|status| status.members.len())
     }
 
     /// What fixed time limits get on top: see [`Group::leeway`].
@@ -80,20 +80,18 @@ impl Peers {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Bytes, WireError> {
-        let (address, generation) = {
-            let status = self.group.status();
-            let status = status.borrow();
+        let (address, generation) = self.group.status().read(|status| {
             let member = status.members.iter().find(|member| member.id == to);
             let member = member
                 .ok_or_else(|| WireError::Unreachable(format!("agent {to} is not a member")))?;
-            (member.address.clone(), status.generation)
-        };
+            Ok::<_, WireError>((member.address.clone(), status.generation))
+        })?;
         self.send(&PeerAddress { id: to, address }, generation, kind, body, timeout).await
     }
 
     /// The other members with their regions. A group that has stopped here still knows the last ones.
     pub(crate) fn contacts(&self) -> Vec<(PeerAddress, String)> {
-        let members = self.group.status().borrow().members.clone();
+        let members = self.group.status().read(|status| status.members.clone());
         let mut all: Vec<_> =
             members.into_iter().map(|it| (it.id, it.address, it.region)).collect();
         if all.is_empty() {

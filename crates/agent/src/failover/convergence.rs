@@ -26,6 +26,7 @@ use holdfast_types::seam::Clock;
 use holdfast_types::spec::Zone;
 use holdfast_types::time::millis;
 use holdfast_types::{Epoch, ServiceId};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::lookup::Lookup;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -70,11 +71,9 @@ impl ConvergenceTracker {
         let mut limiter = FollowLimiter::default();
         let mut running = JoinSet::new();
         loop {
-            let term = {
-                let status = status.borrow_and_update();
-                (status.role == RaftRole::Leader).then_some(status.term)
-            };
-            let latest = view.borrow_and_update().clone();
+            let term = status
+                .read_and_update(|status| (status.role == RaftRole::Leader).then_some(status.term));
+            let latest = view.current_and_update();
             if limiter.enter(term, &latest) {
                 // Dropping the set ends what is followed for a term that is over.
                 running = JoinSet::new();
@@ -234,7 +233,7 @@ impl TrackedChange {
     /// Looks until all tell the present answer, until it moves again, or until the bound; `None` where there is nothing
     /// to look at.
     async fn run(mut self, service: &ServiceId) -> Option<Convergence> {
-        let view = self.view.borrow_and_update().clone();
+        let view = self.view.current_and_update();
         let status = view.services.get(service)?;
         let (epoch, since) = (status.epoch, status.selected_at);
         let (_, _, expected) = question(&view, service)?;
@@ -266,13 +265,13 @@ impl TrackedChange {
         curve: &mut Curve,
         since: Stopwatch,
     ) -> Round {
-        let view = self.view.borrow().clone();
+        let view = self.view.current();
         let Some((lookup, zone, _)) = question(&view, service) else { return Round::Gone };
         if !stands(&view, service, epoch) {
             return Round::Over(Ending::Superseded);
         }
         let looked = self.outside.sample(lookup, &zone).await;
-        let (view, after) = (self.view.borrow().clone(), since.elapsed());
+        let (view, after) = (self.view.current(), since.elapsed());
         let Some(status) = view.services.get(service) else { return Round::Gone };
         if !stands(&view, service, epoch) {
             return Round::Over(Ending::Superseded);

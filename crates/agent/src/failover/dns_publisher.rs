@@ -24,6 +24,7 @@ use holdfast_consensus::Group;
 use holdfast_dns::{Publisher, beside_other_tasks};
 use holdfast_state::View;
 use holdfast_types::AgentId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::fs;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -84,7 +85,7 @@ async fn publish_early(
     cancel: CancellationToken,
 ) {
     while let Some(Ok(())) = cancel.run_until_cancelled(views.changed()).await {
-        let view = views.borrow_and_update().clone();
+        let view = views.current_and_update();
         if view.members.contains(&me) {
             beside_other_tasks(|| publisher.publish_view(&view));
         }
@@ -106,7 +107,7 @@ async fn catch_up(me: AgentId, group: Group, publisher: Publisher, cancel: Cance
     };
     if cancel.run_until_cancelled(all_told).await.is_some() {
         // The names have to be answered before their absence can be.
-        let view = group.view().borrow().clone();
+        let view = group.view().current();
         if !names.is_empty() && view.members.contains(&me) {
             beside_other_tasks(|| publisher.publish_view(&view));
         }
@@ -190,7 +191,7 @@ mod tests {
             views.send_replace(view(index, member));
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert_eq!(answers.current().map(|view| view.position().index), served);
-            assert_eq!(Arc::strong_count(&*views.borrow()), 1);
+            assert_eq!(views.read(Arc::strong_count), 1);
         }
     }
 }

@@ -18,6 +18,7 @@ use holdfast_probe::Prober;
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::logic_version::CNAME_FLATTENING;
 use holdfast_types::{AgentId, DnsName, ServiceId};
+use holdfast_watch::ReceiverExt as _;
 use tokio::time::sleep;
 
 use crate::context::tasks::Tasks;
@@ -46,7 +47,7 @@ async fn run(group: &Group, agent: AgentId, prober: &dyn Prober) {
     let mut views = group.steady_view();
     let (mut seen, mut named) = (Arc::<View>::default(), BTreeSet::<ServiceId>::new());
     loop {
-        let view = views.borrow_and_update().clone();
+        let view = views.current_and_update();
         for (id, _, now) in seen.services.differences(&view.services) {
             match now.is_some_and(|status| status.spec.host_names().next().is_some()) {
                 true => named.insert(id.clone()),

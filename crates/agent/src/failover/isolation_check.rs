@@ -19,6 +19,7 @@ use holdfast_consensus::{Group, MemberStatus};
 use holdfast_probe::{SentinelSilence, Sentinels};
 use holdfast_types::AgentId;
 use holdfast_types::time::spelled;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{MessageKind, WireError};
 use parking_lot::Mutex;
 use tokio::net::TcpStream;
@@ -167,7 +168,7 @@ impl IsolationCheck {
 
     /// The members of other regions.
     fn far_members(&self) -> Vec<MemberStatus> {
-        let mut members = self.group.status().borrow().members.clone();
+        let mut members = self.group.status().read(|status| status.members.clone());
         let me = members.iter().find(|member| self.peers.is_self(member.id));
         let Some(region) = me.map(|me| me.region.clone()) else { return Vec::new() };
         members.retain(|member| member.region != region);

@@ -9,6 +9,7 @@ use holdfast_api::LatencySource;
 use holdfast_consensus::Group;
 use holdfast_failover::observation::Target;
 use holdfast_failover::status::Agent;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::agent::encode_confirm;
 use holdfast_wire::pb::{Payload as _, v1 as pb};
 use holdfast_wire::peer::MessageKind;
@@ -41,7 +42,7 @@ impl LatencyCollector {
 #[async_trait]
 impl LatencySource for LatencyCollector {
     async fn latencies(&self, targets: &[Target]) -> pb::GetLatencyResponse {
-        let agents = Arc::clone(&self.group.view().borrow().agents);
+        let agents = Arc::clone(&self.group.view().current().agents);
         let observers: Vec<&Agent> = agents.values().filter(|agent| agent.observer).collect();
         let replies = join_all(observers.iter().map(|agent| self.ask(agent, targets))).await;
         let mut all = pb::GetLatencyResponse::default();

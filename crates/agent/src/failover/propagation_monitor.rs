@@ -26,6 +26,7 @@ use holdfast_probe::AddressPolicy;
 use holdfast_probe::lookup::{self, LookupError};
 use holdfast_types::spec::{NameServer, Zone};
 use holdfast_types::{AgentId, AgentName, DnsName};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::lookup::{Lookup, LookupReply};
 use holdfast_wire::peer::MessageKind;
 use tokio::sync::Semaphore;
@@ -133,10 +134,10 @@ impl PropagationMonitor {
     }
 
     fn name_of(&self, peer: AgentId) -> String {
-        let status = self.group.status();
-        let status = status.borrow();
-        let member = status.members.iter().find(|member| member.id == peer);
-        member.map_or_else(|| format!("agent {peer}"), |member| member.name.clone())
+        self.group.status().read(|status| {
+            let member = status.members.iter().find(|member| member.id == peer);
+            member.map_or_else(|| format!("agent {peer}"), |member| member.name.clone())
+        })
     }
 
     /// Returns the answers that this agent and `peers` get, and the peers that do not respond.

@@ -9,6 +9,7 @@ use std::time::Duration;
 use holdfast_consensus::{Group, GroupStatus};
 use holdfast_dns::Publisher;
 use holdfast_types::time::spelled;
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -40,7 +41,7 @@ async fn confirm(
     cancel: CancellationToken,
 ) {
     loop {
-        if status.borrow().quorum_ok {
+        if status.read(|status| status.quorum_ok) {
             publisher.keep_fresh(bound);
         }
         if cancel.run_until_cancelled(tokio::time::sleep(PAUSE)).await.is_none() {

@@ -17,6 +17,7 @@ use holdfast_failover::writer_lease::{GrantKey, LeaseHolder, LeaseWatch, renew_e
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::AgentId;
 use holdfast_types::seam::Clock;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::command::Proposal;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tokio_util::sync::CancellationToken;
@@ -99,7 +100,7 @@ impl LeaseRenewer {
     async fn read(&self) -> Option<()> {
         let sent = self.clock.uptime()?;
         self.group.read_index_for_writer_lease(LeaseHolder::Agent(self.me)).await.ok()?;
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         let renew = || self.publisher.renew_lease(Position::of(&view.answers), sent, &self.clock);
         view.members.contains(&self.me).then(renew)
     }
@@ -112,8 +113,8 @@ impl LeaseRenewer {
         let mut generations = (0, 0);
         let is_leader = |status: &GroupStatus| status.role == RaftRole::Leader;
         loop {
-            let view = views.borrow_and_update().clone();
-            let leads = is_leader(&statuses.borrow());
+            let view = views.current_and_update();
+            let leads = statuses.read(is_leader);
             // Entries that a forced recovery lost may have given leases, so every wait starts over.
             let current = (self.group.generation(), view.answers.generation);
             if std::mem::replace(&mut generations, current) != current {

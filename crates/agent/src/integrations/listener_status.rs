@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 
 /// Pause before a listener that could not be opened is tried again.
@@ -14,7 +15,7 @@ pub(crate) struct ListenerStatus(watch::Sender<Option<String>>);
 impl ListenerStatus {
     /// Returns why the integration is not served.
     pub(crate) fn problem(&self) -> Option<String> {
-        self.0.borrow().clone()
+        self.0.current()
     }
 
     /// Records a problem, and logs it if it is new.

@@ -22,7 +22,9 @@ use holdfast_types::logic_version::PROVIDER_DELIVERY;
 use holdfast_types::spec::Service;
 use holdfast_types::time::millis;
 use holdfast_types::{AgentId, DnsName, ResourceName};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::pb::v1 as pb;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
@@ -37,7 +39,7 @@ const RETRY: Duration = Duration::from_secs(10);
 
 /// The providers that this agent keeps in sync. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Providers(watch::Sender<BTreeMap<ResourceName, Running>>);
+pub(crate) struct Providers(Arc<Mutex<BTreeMap<ResourceName, Running>>>);
 
 /// One reconciler, which ends when this is dropped.
 #[derive(Debug)]
@@ -93,32 +95,33 @@ impl ProviderSync {
         let mut views = self.group.view();
         let mut statuses = self.group.status();
         let mut tasks = JoinSet::new();
-        let mut seen = views.borrow().clone();
+        let mut seen = views.current();
         let mut last_term = None;
-        self.providers.0.send_replace(BTreeMap::new());
+        self.providers.0.lock().clear();
         loop {
-            let view = views.borrow_and_update().clone();
-            let term = {
-                let status = statuses.borrow_and_update();
+            let view = views.current_and_update();
+            let term = statuses.read_and_update(|status| {
                 let has_begun = view.term == Some((status.term, self.peers.me()));
-                (leads(&status) && has_begun).then_some(status.term)
-            };
+                (leads(status) && has_begun).then_some(status.term)
+            });
             let is_new_term = std::mem::replace(&mut last_term, term) != term;
             let is_changed = seen
                 .resources
                 .differences(&view.resources)
                 .any(|(key, ..)| key.kind == ResourceKind::DnsProvider);
             let have_pauses_changed = seen.pause != view.pause || seen.pauses != view.pauses;
-            self.providers.0.send_modify(|running| {
-                let Some(term) = term else { return running.clear() };
+            if let Some(term) = term {
+                let mut running = self.providers.0.lock();
                 if is_new_term || is_changed {
-                    self.restart_changed(running, &mut tasks, term, &view);
+                    self.restart_changed(&mut running, &mut tasks, term, &view);
                 }
                 for Running { scope, desired, alert_after, .. } in running.values_mut() {
                     *alert_after = lag_alert_threshold(&view);
                     desired.send_if_modified(|it| scope.follow(it, &view, have_pauses_changed));
                 }
-            });
+            } else {
+                self.providers.0.lock().clear();
+            }
             seen = view;
             tokio::select! {
                 Ok(()) = views.changed() => {}
@@ -240,18 +243,18 @@ impl ReconcilerScope {
 impl Providers {
     /// Returns `true` if some provider has been behind for long enough to alert.
     pub(crate) fn is_lagging(&self) -> bool {
-        self.0.borrow().values().any(|one| one.status.borrow().is_lagging())
+        self.0.lock().values().any(|one| one.status.read(|status| status.is_lagging()))
     }
 
     /// Returns the status of each provider; none unless this agent leads.
     pub(crate) fn statuses(&self) -> Vec<pb::DnsProviderStatus> {
-        self.0.borrow().iter().map(|(name, one)| one.to_proto(name)).collect()
+        self.0.lock().iter().map(|(name, one)| one.to_proto(name)).collect()
     }
 }
 
 impl Running {
     fn to_proto(&self, name: &ResourceName) -> pb::DnsProviderStatus {
-        let status = self.status.borrow().clone();
+        let status = self.status.current();
         let spec = &self.scope.spec;
         let count = |count| u32::try_from(count).unwrap_or(u32::MAX);
         let listed = |NameStatus { name, state, note, changes }| pb::DnsProviderName {
@@ -272,7 +275,7 @@ impl Running {
             problem: status.problem.unwrap_or_default(),
             scan_age_ms: status.scanned_at.map(|at| millis(at.elapsed())),
             drift: status.drift,
-            relay: self.relay.borrow().map(|agent| agent.0),
+            relay: self.relay.current().map(|agent| agent.0),
             names: status.names.into_iter().map(listed).collect(),
         }
     }

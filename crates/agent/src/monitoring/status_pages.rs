@@ -22,6 +22,7 @@ use holdfast_seal::SealingKeys;
 use holdfast_state::View;
 use holdfast_types::seam::Clock;
 use holdfast_types::{ResourceName, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -88,7 +89,7 @@ impl StatusPagePublisher {
 
     /// Renews the pages that this agent keeps, and returns the view that they show.
     async fn renew(&self) -> Arc<View> {
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         if pages(&view).all(|(_, page)| !self.keeps(page)) {
             return view;
         }
@@ -96,7 +97,7 @@ impl StatusPagePublisher {
             tracing::debug!(%error, "cannot update the status pages");
             return view;
         }
-        let (view, at) = (self.group.view().borrow().clone(), self.clock.now());
+        let (view, at) = (self.group.view().current(), self.clock.now());
         let mut ready = Vec::new();
         let kept: Vec<_> = pages(&view).filter(|(_, page)| self.keeps(page)).collect();
         for (name, page) in kept {

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_api::RbacSync;
 use holdfast_consensus::Group;
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use crate::config::AgentConfig;
@@ -45,7 +46,7 @@ async fn follow((heir, global, region): (Arc<RbacSync>, Group, Group)) {
         if !is_leader(&region) {
             sleep(COURTESY).await;
         }
-        let has_quorum = region.status().borrow().quorum_ok;
+        let has_quorum = region.status().read(|status| status.quorum_ok);
         let waits = |why: &String| {
             tracing::debug!(why, "cannot sync the global configuration to the region group yet")
         };

@@ -18,6 +18,7 @@ use holdfast_state::cluster::membership::MembershipChange;
 use holdfast_state::regions::registry::RegionGroup;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::{AgentId, RegionName};
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep};
 
 use crate::config::AgentConfig;
@@ -91,16 +92,16 @@ impl MembershipSync {
 
     /// The changes that the present views call for; none if the global one is not of this group.
     fn due(&self) -> Vec<Due> {
-        let view = self.global.view().borrow().clone();
+        let view = self.global.view().current();
         let is_own = |entry: &RegionGroup| {
             (entry.id, entry.founding) == (self.group.id(), self.founding.number)
         };
         if !view.region_groups.get(&self.region).is_some_and(is_own) {
             return Vec::new();
         }
-        let mut wanted = self.global.status().borrow().members.clone();
+        let mut wanted = self.global.status().read(|status| status.members.clone());
         wanted.retain(|one| one.region == self.region.as_str());
-        due(self.me, &self.group.status().borrow().members, &wanted, &view)
+        self.group.status().read(|status| due(self.me, &status.members, &wanted, &view))
     }
 
     /// Carries out the first change that can be. Returns `false` if none can.
@@ -154,7 +155,7 @@ impl MembershipSync {
     /// Each one chooses the next by id, so the turn comes to one that stays. Returns `true` if this
     /// agent still leads.
     async fn make_way(&self) -> bool {
-        let mut others = self.group.status().borrow().members.clone();
+        let mut others = self.group.status().read(|status| status.members.clone());
         others.retain(|one| one.id != self.me && answers(self.me, one));
         others.sort_by_key(|one| (!one.voter, one.id < self.me, one.id));
         let Some(heir) = others.first() else { return true };
@@ -173,7 +174,7 @@ impl MembershipSync {
         let is_behind = |view: &View| view.answers.generation < generation;
         let is_due = |view: &Arc<View>| !is_behind(view) || !view.zones.is_empty();
         while views.wait_for(is_due).await.is_ok_and(|view| is_behind(&view)) {
-            if leads(&self.group.status().borrow()) {
+            if self.group.status().read(leads) {
                 let (survivor, left_out) = (self.me, Vec::new());
                 let reason = "the region group was recreated".to_owned();
                 let command = Command::RecoverGroup { generation, survivor, left_out, reason };

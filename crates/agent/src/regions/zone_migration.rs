@@ -10,6 +10,7 @@ use holdfast_state::regions::registry::ZoneMove;
 use holdfast_state::regions::zone_migration::{errands, voters_report};
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::{GroupId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use crate::config::AgentConfig;
@@ -60,8 +61,8 @@ impl ZoneMigrator {
         if !is_leader(&self.region) {
             return Vec::new();
         }
-        let global = self.global.view().borrow().clone();
-        let region = self.region.view().borrow().clone();
+        let global = self.global.view().current();
+        let region = self.region.view().current();
         let mut due = errands(&global, &region);
         due.retain(|(_, command)| {
             let Command::MoveZone(ZoneMove::Acquire { proof, .. }) = command else { return true };

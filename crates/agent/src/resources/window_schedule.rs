@@ -11,6 +11,7 @@ use holdfast_consensus::{Group, GroupStatus, RaftRole};
 use holdfast_ops::resource::{ResourceKey, ResourceKind, Resources};
 use holdfast_state::resources::window_schedule::Plans;
 use holdfast_state::{Actor, Command, View};
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::command::Proposal;
 use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, sleep_until};
@@ -37,7 +38,7 @@ async fn keep_planned(group: &Group) {
         let leads = |status: &GroupStatus| status.role == RaftRole::Leader;
         let term = statuses.wait_for(leads).await.map(|status| status.term);
         let Ok(term) = term else { break };
-        let mut view = views.borrow_and_update().clone();
+        let mut view = views.current_and_update();
         planner.take_if(|planner| planner.term != term || planner.expires <= Instant::now());
         let planner = planner.get_or_insert_with(|| Planner::new(term));
         let mut wake = planner.expires;
@@ -50,7 +51,7 @@ async fn keep_planned(group: &Group) {
                 break;
             }
             consume_budget().await;
-            view = Arc::clone(&views.borrow_and_update());
+            view = views.current_and_update();
         }
         let (resources, plans) = (view.resources.clone(), view.plans.clone());
         // The wait can last an hour, in which the view would keep old copies of all services.

@@ -20,6 +20,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use holdfast_consensus::{GroupScope, StartError};
 use holdfast_state::View;
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -124,7 +125,7 @@ impl RegionSupervisor<'_> {
     }
 
     pub(crate) fn view(&self) -> std::sync::Arc<View> {
-        self.global.group.view().borrow().clone()
+        self.global.group.view().current()
     }
 
     /// Runs the tier once, or ends its group. Pauses after a failure.

@@ -13,6 +13,7 @@ use holdfast_dns::{AnswersSource, Notices, Notifier, NotifyRules, Publisher, Tra
 use holdfast_probe::{AddressPolicy, Prober};
 use holdfast_types::AgentId;
 use holdfast_types::seam::{Clock, Entropy};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::Wire;
 use holdfast_wire::tls::ServerTls;
 use tokio_util::sync::CancellationToken;
@@ -396,8 +397,9 @@ impl RunningAgent {
         self.tasks.supervise("notify", move || {
             let status = status.clone();
             let duty = move || {
-                let status = status.borrow();
-                status.role == RaftRole::Leader || status.leader.is_none() || !status.quorum_ok
+                status.read(|status| {
+                    status.role == RaftRole::Leader || status.leader.is_none() || !status.quorum_ok
+                })
             };
             let (transfers, answers) = (transfers.clone(), answers.clone());
             let (from, token, policy) = (from.clone(), token.clone(), policy.clone());

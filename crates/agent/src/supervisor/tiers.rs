@@ -12,6 +12,7 @@ use futures_util::stream::BoxStream;
 use holdfast_consensus::{Group, Storage};
 use holdfast_dns::{AnswersSource, Publisher};
 use holdfast_types::RegionName;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, PeerHandler, PeerRefusal, Sender, WireError};
 use tokio::sync::watch;
 
@@ -135,9 +136,10 @@ struct ByGroup {
 
 impl ByGroup {
     fn of(&self, message: &Message) -> Arc<dyn PeerHandler> {
-        let region = self.region.borrow();
-        let region = region.as_ref().filter(|tier| tier.group.id() == message.group);
-        region.map_or(&self.own, |tier| &tier.handler).clone()
+        self.region.read(|region| {
+            let region = region.as_ref().filter(|tier| tier.group.id() == message.group);
+            region.map_or(&self.own, |tier| &tier.handler).clone()
+        })
     }
 }
 

@@ -10,6 +10,7 @@ use holdfast_dns::beside_other_tasks;
 use holdfast_state::View;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 use metrics_exporter_prometheus::PrometheusHandle;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -63,11 +64,11 @@ impl Exposition {
     pub(crate) fn render(&self) -> String {
         beside_other_tasks(|| {
             let _turn = self.turn.lock();
-            let view = self.view.as_ref().map(|view| view.borrow().clone());
+            let view = self.view.as_ref().map(|view| view.current());
             let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
             let (mut computed, mut services) = self.pages_of(&view, self.clock.now());
             if let Some(facts) = self.region.running() {
-                let (group, view) = (facts.group(), facts.group().view().borrow().clone());
+                let (group, view) = (facts.group(), facts.group().view().current());
                 let more = self.pages_of(&view, group.known_until());
                 computed = groups::joined(&computed, group.id(), &more.0);
                 services = groups::joined(&services, group.id(), &more.1);

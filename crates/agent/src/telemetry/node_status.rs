@@ -20,6 +20,7 @@ use holdfast_types::Timestamp;
 use holdfast_types::spec::Service;
 use holdfast_types::time::spelled;
 use holdfast_types::zone::copied::Problem;
+use holdfast_watch::WatchExt as _;
 
 use crate::access::certificate_reload::CertificateReloader;
 use crate::audit::checkpoints::{self, CheckpointProblems};
@@ -206,7 +207,7 @@ impl AgentFacts {
 
     /// How long the probes of a service can wait for other probes.
     pub(crate) fn probe_delay(&self, service: &Service) -> ProbeDelay {
-        let view = self.sources.group.view().borrow().clone();
+        let view = self.sources.group.view().current();
         self.probe_demand.delay(self.sources.config.probe.scheduler_config(), &view, service)
     }
 
@@ -249,9 +250,9 @@ impl AgentFacts {
     pub fn readiness(&self) -> Vec<HealthPart> {
         let dns = [self.dns_part(), self.file_part(), self.signing_part()];
         let certificate = self.sources.certificate.as_ref().map(|one| certificate_part(one));
-        let quorum = quorum_part(&self.sources.group.status().borrow());
+        let quorum = self.sources.group.status().read(quorum_part);
         let others = [quorum, self.replica_part(), self.audit_part(), self.tasks_part()];
-        let halted = self.sources.group.status().borrow().halted.clone();
+        let halted = self.sources.group.status().read(|status| status.halted.clone());
         let region = self.sources.region.parts(halted.as_deref());
         let bound = self.sources.config.dns.stale_after;
         let fresh = bound.map(|bound| {
@@ -329,7 +330,7 @@ impl AgentFacts {
 
     /// Sets the gauges that each group has.
     pub(crate) fn measure_group(&self) {
-        let view = self.sources.group.view().borrow().clone();
+        let view = self.sources.group.view().current();
         let fails = |copy: &CopyStatus| Problem::of(copy.stale.as_deref()).failure.is_some();
         let failing = view.copies.values().filter(|copy| fails(copy)).count();
         metrics::gauge!("holdfast_zone_copies_failing").set(failing as f64);
@@ -355,7 +356,7 @@ impl AgentFacts {
         }
         metrics::gauge!("holdfast_dns_answers_stale")
             .set(u8::from(self.sources.answers.is_overdue()));
-        let status = self.sources.group.status().borrow().clone();
+        let status = self.sources.group.status().current();
         let undecidable = if status.quorum_ok { undecidable } else { view.services.len() };
         metrics::gauge!("holdfast_services_undecidable").set(undecidable as f64);
         metrics::gauge!("holdfast_quorum_margin")
@@ -363,7 +364,7 @@ impl AgentFacts {
     }
 
     fn replica_part(&self) -> HealthPart {
-        let status = self.sources.group.status().borrow().clone();
+        let status = self.sources.group.status().current();
         let applied = status.applied;
         // Why one that has stopped is behind is told with the quorum.
         let own = (self.sources.group.generation(), applied);

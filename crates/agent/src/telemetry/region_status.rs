@@ -7,6 +7,7 @@ use async_trait::async_trait;
 use holdfast_consensus::GroupScope;
 use holdfast_state::View;
 use holdfast_types::{GroupId, RegionName};
+use holdfast_watch::WatchExt as _;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::access::keyring::RegionView;
@@ -87,7 +88,7 @@ impl RegionView for RegionTierStatus {
         let Some(standing) = self.present() else { return Some(Arc::default()) };
         let group = standing.facts.ok()?.group().clone();
         group.read_index().await.ok()?;
-        Some(group.view().borrow().clone())
+        Some(group.view().current())
     }
 }
 
@@ -140,7 +141,7 @@ impl RegionTierStatus {
 
     /// Returns `true` if the region has a group that does not run here, or has no quorum.
     pub(crate) fn lacks_quorum(&self) -> bool {
-        let has_quorum = |facts: AgentFacts| facts.group().status().borrow().quorum_ok;
+        let has_quorum = |facts: AgentFacts| facts.group().status().read(|status| status.quorum_ok);
         self.present().is_some_and(|standing| !standing.facts.is_ok_and(has_quorum))
     }
 

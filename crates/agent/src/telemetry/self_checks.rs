@@ -23,6 +23,7 @@ use holdfast_types::logic_version::{
 };
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, AgentName, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -117,9 +118,9 @@ pub(crate) fn begin(
 fn look(facts: &AgentFacts, now: Timestamp) -> Health {
     let group = facts.group();
     let disk_hangs = group.disk_hangs();
-    let view = group.view().borrow().clone();
+    let view = group.view().current();
     let fires = quorum_alert_fires(group);
-    let status = group.status().borrow().clone();
+    let status = group.status().current();
     Health {
         certificate: facts
             .certificate_expires()
@@ -148,7 +149,7 @@ fn severity_of_end(left: Duration, logic_version: u32) -> Option<Severity> {
 
 fn quorum_alert_fires(group: &Group) -> bool {
     let key = AlertKey::new(AgentTrouble::Quorum.family().label(), "cluster");
-    let view = group.view().borrow().clone();
+    let view = group.view().current();
     view.alerts.get(&key).is_some_and(|alert| alert.is_firing())
 }
 
@@ -225,7 +226,7 @@ impl SelfChecks {
     /// Returns `None` if the group does not answer.
     async fn with_known(&self, mut found: Vec<AgentCondition>) -> Option<Vec<AgentCondition>> {
         self.group.read_index().await.ok()?;
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         for trouble in AgentTrouble::ALL {
             let key = AlertKey::new(trouble.family().label(), self.name.as_str());
             let alert = view.alerts.get(&key).filter(|alert| alert.is_firing());

@@ -31,6 +31,7 @@ use holdfast_types::seam::Entropy;
 use holdfast_types::spec::Primaries;
 use holdfast_types::zone::copied::{Copied, Fetched, LeftOut, Problem};
 use holdfast_types::{AgentId, DnsName};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::agent::encode_zone_notice;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MessageKind;
@@ -114,11 +115,10 @@ impl SecondaryZones {
         let (mut view, mut status) = (self.group.steady_view(), self.group.status());
         let mut work = ActiveRefreshes::default();
         loop {
-            let (term, leader) = {
-                let status = status.borrow_and_update();
+            let (term, leader) = status.read_and_update(|status| {
                 ((status.role == RaftRole::Leader).then_some(status.term), status.leader)
-            };
-            let latest = view.borrow_and_update().clone();
+            });
+            let latest = view.current_and_update();
             match term {
                 Some(term) => self.fetch_due(&mut work, &latest, term),
                 None => work.enter(None),
@@ -135,7 +135,7 @@ impl SecondaryZones {
                 Some(done) = work.attempts.join_next(), if !work.attempts.is_empty() => {
                     // Nobody aborts an attempt of the set at hand; one that panicked takes the task along, which begins anew.
                     let ended = done.expect("an attempt ends");
-                    let times = SoaTimers::of(&self.group.view().borrow(), &ended.zone);
+                    let times = SoaTimers::of(&self.group.view().current(), &ended.zone);
                     work.queue.end(ended, (times, self.entropy.next_u64()), Instant::now());
                 }
                 Some(_) = work.passing.join_next(), if !work.passing.is_empty() => {}
@@ -221,7 +221,7 @@ impl SecondaryZones {
     async fn ask(&self, attempt: &mut Attempt, server: SocketAddr) -> Result<Refresh, String> {
         let denied = |denial| format!("{server}: this agent may not connect to it: {denial}");
         self.policy.check(server.ip()).map_err(denied)?;
-        let answers = self.group.view().borrow().answers.clone();
+        let answers = self.group.view().current().answers.clone();
         let refused = attempt.refusals.at(server, Instant::now());
         let source = Source {
             server,

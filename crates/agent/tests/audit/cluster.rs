@@ -23,6 +23,7 @@ use holdfast_testkit::TestClock;
 use holdfast_testkit::network::{Interceptor, Network};
 use holdfast_types::spec::Address;
 use holdfast_types::{AgentId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::agent::ReplicaStatus;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MessageKind;
@@ -107,7 +108,7 @@ pub(crate) struct Member {
 
 impl Member {
     pub(crate) fn leads(&self) -> bool {
-        self.agent.group.status().borrow().role == RaftRole::Leader
+        self.agent.group.status().read(|status| status.role) == RaftRole::Leader
     }
 
     /// Tries once to change something.
@@ -184,7 +185,7 @@ impl Cluster {
         let cluster = Self { net, misled, begun, members, endpoints };
         let observe = |c: &Self| {
             c.members.iter().all(|member| {
-                let view = member.agent.group.view().borrow().clone();
+                let view = member.agent.group.view().current();
                 view.agents.len() == seats.len()
                     && view.agents.values().all(|agent| agent.heard.is_some())
             })
@@ -285,7 +286,7 @@ impl Member {
     }
 
     fn stands(&self) -> String {
-        let status = self.agent.group.status().borrow().clone();
+        let status = self.agent.group.status().current();
         let (audit, (_, head)) = (&self.agent.audit, self.agent.group.audit_head());
         format!(
             "agent {}: {:?} leader {:?} term {} applied {} snapshot {} audit {} of {} {:?}",

@@ -1,5 +1,7 @@
 //! An agent whose audit chain differs from that of most others: its group stops, and its last view stays.
 
+use holdfast_watch::WatchExt as _;
+
 use crate::cluster::Member;
 use crate::{NEVER, serves, serving, version};
 
@@ -8,7 +10,7 @@ async fn an_agent_whose_audit_chain_diverges_stops_its_group_and_keeps_its_view(
     let cluster = serving(NEVER).await;
     let leader = cluster.leader().expect("somebody leads").id;
     let hurt = cluster.members.iter().find(|member| member.id != leader).expect("two follow");
-    let halted = |member: &Member| member.agent.group.status().borrow().halted.clone();
+    let halted = |member: &Member| member.agent.group.status().read(|status| status.halted.clone());
     cluster.mislead(hurt.id);
     cluster.until("its group stops", |_| halted(hurt).is_some()).await;
     let why = halted(hurt).expect("it has stopped");

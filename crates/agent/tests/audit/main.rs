@@ -20,6 +20,7 @@ use holdfast_types::spec::{
     Service, ServiceContext, ServiceDns, SettingsChange, Soa, TcpCheck, Zone,
 };
 use holdfast_types::{AgentId, CheckName, DnsName, EndpointName, PoolName, ServiceId};
+use holdfast_watch::WatchExt as _;
 use tokio::time::Instant;
 
 /// Entries between snapshots that a test does not reach.
@@ -120,7 +121,7 @@ async fn serve(cluster: Cluster) -> Cluster {
 
 /// Whether a member serves from this pool, and knows all endpoints' verdicts.
 fn serves(member: &Member, pool: u8) -> bool {
-    let view = member.agent.group.view().borrow().clone();
+    let view = member.agent.group.view().current();
     let Some(shop) = view.services.get(&shop(0).id) else { return false };
     let judged = shop.endpoints.iter().all(|endpoint| endpoint.verdict != Verdict::Unknown);
     judged && shop.selection.active == Some(pool_name(pool))
@@ -154,7 +155,7 @@ async fn a_leader_whose_audit_disk_is_full_hands_over_and_is_filled_again() {
     assert!(is_halted(member(&cluster, hurt)), "another one took the change");
     let (heir, term) = {
         let heir = cluster.leader().expect("somebody leads");
-        (heir.id, heir.agent.group.status().borrow().term)
+        (heir.id, heir.agent.group.status().read(|status| status.term))
     };
     assert_ne!(heir, hurt);
     cluster.until("no failover is lost", |c| c.members.iter().all(|m| serves(m, 1))).await;
@@ -166,7 +167,7 @@ async fn a_leader_whose_audit_disk_is_full_hands_over_and_is_filled_again() {
     cluster.until_chains_agree().await;
     cluster.change(&version(3)).await;
     cluster.until_chains_agree().await;
-    let status = member(&cluster, heir).agent.group.status().borrow().clone();
+    let status = member(&cluster, heir).agent.group.status().current();
     assert_eq!((status.leader, status.term), (Some(heir), term));
 }
 
@@ -177,7 +178,7 @@ async fn where_no_store_is_well_the_leader_stays_and_decides() {
     cluster.members.iter().for_each(|member| member.audit_disk.fill_up(true));
     let leader = fill_up_leader(&cluster).await;
     cluster.until("all notice", |c| c.members.iter().all(is_halted)).await;
-    let term = member(&cluster, leader).agent.group.status().borrow().term;
+    let term = member(&cluster, leader).agent.group.status().read(|status| status.term);
     let refused = member(&cluster, leader).propose(version(2)).await;
     match refused {
         Err(ProposeError::AuditRefused(why)) => assert!(why.contains("is full"), "{why}"),
@@ -186,7 +187,7 @@ async fn where_no_store_is_well_the_leader_stays_and_decides() {
     cluster.endpoints.refuse(address(0));
     cluster.until("no failover is lost", |c| c.members.iter().all(|m| serves(m, 1))).await;
     tokio::time::sleep(Duration::from_secs(10)).await;
-    let status = member(&cluster, leader).agent.group.status().borrow().clone();
+    let status = member(&cluster, leader).agent.group.status().current();
     assert_eq!((status.leader, status.term), (Some(leader), term));
 
     cluster.members.iter().for_each(|member| member.audit_disk.fill_up(false));
@@ -259,9 +260,9 @@ async fn the_log_of_a_halted_member_does_not_grow_without_bound() {
     hurt.audit_disk.fill_up(true);
     cluster.change(&version(1)).await;
     cluster.until("it is noticed", |_| is_halted(hurt)).await;
-    let stored = hurt.agent.audit.durable().borrow().index;
+    let stored = hurt.agent.audit.durable().current().index;
     let mut versions = 2..;
-    while hurt.agent.group.status().borrow().snapshot_index <= stored {
+    while hurt.agent.group.status().read(|status| status.snapshot_index) <= stored {
         let number = versions.next().expect("there are many");
         assert!(u64::from(number) < 6 * every, "its log is not forgotten: {stored}");
         cluster.change(&version(number)).await;

@@ -10,6 +10,7 @@ use holdfast_state::log::event::Event;
 use holdfast_state::recovery::run::{RunOf, RunRequest};
 use holdfast_state::{Command, Rejection};
 use holdfast_types::{AgentId, RegionName, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep};
 
 use crate::cluster::{Cluster, Member, Seat};
@@ -36,7 +37,7 @@ async fn let_lead(cluster: &Cluster, id: u64) {
 }
 
 async fn assert_leader_stays(cluster: &Cluster) {
-    let term = || cluster.members[0].agent.group.status().borrow().term;
+    let term = || cluster.members[0].agent.group.status().read(|status| status.term);
     let before = term();
     sleep(SETTLED).await;
     assert_eq!(term(), before, "leadership has moved");

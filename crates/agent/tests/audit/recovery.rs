@@ -5,6 +5,7 @@ use std::time::Duration;
 use holdfast_consensus::RecoveryOrder;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::spec::Exclusive;
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use crate::{NEVER, address, serving, shop};
@@ -25,7 +26,7 @@ async fn an_open_withdrawal_waits_a_whole_lease_after_the_recovery() {
             cluster.members.iter().find(|one| one.leads() == was_leader).expect("three run");
         let group = &survivor.agent.group;
         let is_withdrawn = || {
-            group.view().borrow().authorizations.values().any(|grant| grant.withdrawal.is_some())
+            group.view().current().authorizations.values().any(|grant| grant.withdrawal.is_some())
         };
         cluster.endpoints.refuse(address(0));
         cluster.until("the withdrawal", |_| is_withdrawn()).await;

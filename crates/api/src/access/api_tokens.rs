@@ -1,12 +1,12 @@
 //! The methods of CredentialService that create, list and revoke API tokens.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_state::access::api_tokens::{ApiToken, NewApiToken, TokenScope};
 use holdfast_state::access::credentials::CredentialChange;
 use holdfast_state::access::sign_ins::ConsoleSession;
 use holdfast_state::{ActorKind, Command};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::tls::CertificateFacts;
@@ -114,7 +114,7 @@ pub(super) fn list(
 ) -> Result<Response<pb::ListApiTokensResponse>, Status> {
     let actor = Call::of(request)?.caller.actor;
     let global = context.heir.as_ref().map_or(&context.deps.agreement, |heir| &heir.global);
-    let (view, now) = (Arc::clone(&global.view().borrow()), global.time());
+    let (view, now) = (global.view().current(), global.time());
     let all = ApiToken::may_list_all(&view.rights, &actor);
     let tokens = view.credentials.api_tokens.values().map(|stored| &stored.token);
     let tokens = tokens.filter(|token| {

@@ -7,6 +7,7 @@ use holdfast_state::access::approvals::{Approval, ApprovalDecision};
 use holdfast_state::resources::revision::{Declaration, Note};
 use holdfast_state::{Command, Rejection, View};
 use holdfast_types::logic_version::SECOND_PERSON_APPROVAL;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::approval_service_server::ApprovalService;
@@ -90,7 +91,7 @@ impl Approvals {
         let stored = self.0.read(within).await?.approvals.get(&id).cloned();
         let Some(Approval { request, held: Some(held) }) = stored else { return Ok(()) };
         let global = self.0.heir.as_ref().map_or(&self.0.deps.agreement, |heir| &heir.global);
-        let credentials = Arc::clone(&global.view().borrow().credentials);
+        let credentials = Arc::clone(&global.view().current().credentials);
         if credentials.is_subject_revoked(&request.requester, request.requested_at) {
             return Err(Refusal::from(Rejection::Approval {
                 problem: format!(

@@ -6,6 +6,7 @@ use std::time::Duration;
 use futures_util::stream::unfold;
 use holdfast_state::Actor;
 use holdfast_state::access::rbac::Rights;
+use holdfast_watch::WatchExt as _;
 use http_body::Frame;
 use http_body_util::{BodyExt as _, StreamBody};
 use tokio::time::timeout;
@@ -22,7 +23,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(500);
 impl Access {
     /// The rights by which an actor is judged at the group's present time.
     pub(super) fn rights_of(&self, actor: &Actor) -> Arc<Rights> {
-        let rights = Arc::clone(&self.judge().view().borrow().rights);
+        let rights = Arc::clone(&self.judge().view().current().rights);
         let Some(end) = rights.first_end(actor) else { return rights };
         let now = self.agreement.time().max(self.judge().time());
         if now < end {

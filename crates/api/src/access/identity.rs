@@ -2,6 +2,7 @@
 
 use holdfast_state::{Actor, Rejection};
 use holdfast_types::logic_version::{API_TOKENS, SINGLE_SIGN_ON};
+use holdfast_watch::WatchExt as _;
 use tonic::Code;
 
 use super::{Access, Need, PACKAGE};
@@ -44,12 +45,12 @@ impl Access {
     fn check_region_version(&self, actor: &Actor) -> Result<(), Refusal> {
         let needed = match &actor.token {
             Some(_) => API_TOKENS,
-            None if self.judge().view().borrow().rights.is_single_sign_on(actor) => {
+            None if self.judge().view().current().rights.is_single_sign_on(actor) => {
                 actor.min_logic_version_for_sso().unwrap_or(SINGLE_SIGN_ON)
             }
             None => return Ok(()),
         };
-        if self.agreement.view().borrow().answers.logic_version >= needed {
+        if self.agreement.view().current().answers.logic_version >= needed {
             return Ok(());
         }
         Err(Refusal::new(

@@ -18,6 +18,7 @@ use holdfast_state::resources::revision::Declaration;
 use holdfast_state::{Actor, ActorKind, Command, Rejection};
 use holdfast_types::logic_version::ATTESTATIONS;
 use holdfast_types::spec::Service;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -157,7 +158,7 @@ impl Attester {
         actor: &Actor,
         what: &'a str,
     ) -> Option<&'a str> {
-        let logic_version = self.0.agreement.view().borrow().answers.logic_version;
+        let logic_version = self.0.agreement.view().current().answers.logic_version;
         // An agent that has no state yet does not know the version.
         if logic_version < ATTESTATIONS {
             return None;

@@ -4,6 +4,7 @@ use holdfast_audit::{AuditLog, DueCount, StoreError};
 use holdfast_state::audit::retention::{KeepRule, Retention};
 use holdfast_types::Timestamp;
 use holdfast_types::time::millis;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::convert::retention_command;
 use holdfast_wire::pb::v1 as pb;
@@ -98,7 +99,7 @@ impl RetentionService for Handler {
         retention.adopt(&rules);
         if let Some(heir) = &self.0.heir {
             heir.listen(call.within).await;
-            let global = heir.global.view().borrow().clone();
+            let global = heir.global.view().current();
             retention.holds.extend_from_slice(&global.retention.holds);
         }
         let read = move |audit: &AuditLog| due(audit, &retention, now);

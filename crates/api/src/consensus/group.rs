@@ -21,6 +21,7 @@ use holdfast_state::{
 };
 use holdfast_types::spec::{Service, Zone};
 use holdfast_types::{RequestId, ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 use tokio_stream::wrappers::WatchStream;
@@ -38,7 +39,7 @@ async fn read_with_timeout(
     match tokio::time::timeout(within, read).await {
         Ok(read) => read.map_err(not_read),
         Err(_) => {
-            let leader = group.status().borrow().leader;
+            let leader = group.status().read(|status| status.leader);
             let attempts = Attempts { leader, tried: Vec::new(), waited: within };
             Err(not_read(ReadError::Unavailable(attempts)))
         }
@@ -84,8 +85,8 @@ impl Consensus for Group {
     }
 
     fn served(&self) -> Arc<View> {
-        let relayed = self.relayed().borrow().clone();
-        let own = Self::view(self).borrow().clone();
+        let relayed = self.relayed().current();
+        let own = Self::view(self).current();
         let place = |view: &View| (view.answers.generation, view.answers.index);
         if place(&relayed) > place(&own) { relayed } else { own }
     }
@@ -108,8 +109,7 @@ impl Consensus for Group {
 
     fn overview(&self) -> GroupOverview {
         let (_, audit_head) = self.audit_head();
-        let status = self.status();
-        let status = status.borrow();
+        let status = self.status().current();
         GroupOverview {
             group: self.id(),
             generation: status.generation,
@@ -122,7 +122,7 @@ impl Consensus for Group {
             log_end: self.log_end(),
             members: status.members.iter().map(member).collect(),
             former: self.former_names(),
-            requested: status.requested.clone(),
+            requested: status.requested,
             joint: status.joint,
             committed_index: status.committed,
             applied_index: status.applied,

@@ -8,6 +8,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_state::View;
 use holdfast_types::ServiceId;
 use holdfast_types::logic_version::EXTERNAL_SERVICES;
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::pb::metadata::ABOUT_METADATA;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::discovery_service_client::DiscoveryServiceClient;
@@ -67,7 +68,7 @@ struct ServiceWatcher {
 impl ServiceWatcher {
     async fn next(mut self) -> Result<Option<(pb::WatchServiceResponse, Self)>, Status> {
         loop {
-            let view = Arc::clone(&self.views.borrow_and_update());
+            let view = self.views.current_and_update();
             let current = describe(&view, &self.service)?;
             if self.sent.as_ref() != Some(&current) {
                 self.sent = Some(current.clone());

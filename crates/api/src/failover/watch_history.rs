@@ -13,6 +13,7 @@ use holdfast_failover::status::ServiceStatus;
 use holdfast_state::View;
 use holdfast_types::ServiceId;
 use holdfast_types::shared_map::Difference;
+use holdfast_watch::ReceiverExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
@@ -96,7 +97,7 @@ impl Feed {
     /// Takes note of every view until there are no more.
     pub(crate) async fn follow(&self, mut views: watch::Receiver<Arc<View>>) {
         loop {
-            let view = Arc::clone(&views.borrow_and_update());
+            let view = views.current_and_update();
             self.record(view);
             if views.changed().await.is_err() {
                 return;

@@ -15,6 +15,7 @@ use holdfast_state::{Actor, Command, Rejection, View};
 use holdfast_types::spec::{Service, SpecError};
 use holdfast_types::time::{millis, spelled};
 use holdfast_types::{EndpointName, Epoch, ServiceId};
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::authorization_service_server::AuthorizationService;
 use tokio::sync::watch;
@@ -154,7 +155,7 @@ type Watched = Result<pb::WatchAuthorizationResponse, Status>;
 async fn next(watching: Option<Watching>) -> Option<(Watched, Option<Watching>)> {
     let mut watching = watching?;
     loop {
-        let grant = Some(watching.asker.grant(&watching.views.borrow_and_update()));
+        let grant = Some(watching.asker.grant(&watching.views.current_and_update()));
         if grant != watching.told {
             watching.told = grant;
             return Some((Ok(pb::WatchAuthorizationResponse { grant }), Some(watching)));

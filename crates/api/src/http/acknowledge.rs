@@ -17,6 +17,7 @@ use futures_util::future::join_all;
 use holdfast_ops::alert::AlertKey;
 use holdfast_state::{Command, View};
 use holdfast_types::Timestamp;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -187,7 +188,7 @@ impl Calls {
     async fn acknowledge(&self, program: &str, answered: &Answered) -> Result<(), Problem> {
         let withdraw = answered.deed == ResponderAction::Unacknowledged;
         let (group, label) = self.teller_of(program, &answered.key).await?;
-        let view = Arc::clone(&group.view().borrow());
+        let view = group.view().current();
         let told = told_as(&view, &label, &answered.key);
         let waits = told.into_iter().filter(|key| {
             let alert = view.alerts.get(key).filter(|alert| alert.since <= answered.at + BEHIND);
@@ -226,7 +227,7 @@ impl Calls {
             let (region, label) = (&entry.region, format!("{cluster}/{}", entry.region));
             match self.deps.guests.get(entry.id) {
                 Some(guest) => {
-                    let view = Arc::clone(&guest.agreement.view().borrow());
+                    let view = guest.agreement.view().current();
                     if !told_as(&view, &label, key).is_empty() {
                         guest.heir.catch_up(AGREED_WITHIN).await?;
                         return Ok((guest.agreement, label));

@@ -48,6 +48,7 @@ use holdfast_state::access::rbac::Ask;
 use holdfast_state::{Command, View};
 use holdfast_types::seam::Clock;
 use holdfast_types::{RequestId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::tls::ServerTls;
 use tokio::net::TcpListener;
@@ -272,7 +273,7 @@ impl Calls {
     }
 
     fn latest(&self) -> Arc<View> {
-        self.deps.agreement.view().borrow().clone()
+        self.deps.agreement.view().current()
     }
 
     /// Has the group agree on a command. Errors: it refuses the command, or does not decide.

@@ -15,6 +15,7 @@ use holdfast_state::access::persons::OWN_WAIVER_EXPLANATION;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::id::ChangeId;
 use holdfast_types::{ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use ring::digest::{SHA256, digest};
@@ -139,7 +140,7 @@ impl GateQuestion {
         };
         let index = self.report(group, begin, within).await?;
         group.read_index(within).await?;
-        let view = group.view().borrow().clone();
+        let view = group.view().current();
         let known = view.changes.iter().rev().find(|(_, change)| change.key == key);
         let change = known.map_or(ChangeId(index), |(id, _)| *id);
         self.report(group, ChangeReport::End { change }, within).await?;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use holdfast_state::regions::config_sync::HeritageSum;
 use holdfast_state::regions::inherited_config::InheritedConfig;
 use holdfast_state::{Actor, ActorKind, Command};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use tokio::sync::Mutex;
 use tonic::Code;
@@ -90,8 +91,8 @@ impl RbacSync {
 
     /// What the region lacks, as far as this agent knows.
     pub fn due(&self) -> Option<InheritedConfig> {
-        let global = Arc::clone(&self.global.view().borrow());
-        let region = Arc::clone(&self.region.view().borrow());
+        let global = self.global.view().current();
+        let region = self.region.view().current();
         self.sum.lock().due(&global, &region)
     }
 }

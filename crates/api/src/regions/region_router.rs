@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_types::GroupId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use http_body_util::BodyExt as _;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -103,7 +104,7 @@ impl RegionRouter {
                 global = guests.global() => global,
             };
             let (agreement, views) = (Arc::clone(&deps.agreement), deps.agreement.view());
-            let feed = Arc::new(Feed::new(Arc::clone(&views.borrow())));
+            let feed = Arc::new(Feed::new(views.current()));
             let closing = CancellationToken::new();
             let context = Context::new(deps, Arc::clone(&feed), closing.clone());
             let agent = context.deps.facts.identity().name;
@@ -152,7 +153,7 @@ impl RegionRouter {
     async fn global(&self) -> Arc<dyn Consensus> {
         let mut global = self.0.global.subscribe();
         loop {
-            let known = global.borrow_and_update().clone();
+            let known = global.current_and_update();
             if let Some(known) = known {
                 return known;
             }

@@ -22,6 +22,7 @@ use futures_util::future::Either;
 use holdfast_state::View;
 use holdfast_state::regions::registry::{GLOBAL_NAME, RegionGroup};
 use holdfast_types::{GroupId, RegionName};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::pb::metadata::{
     ABOUT_METADATA, DECLARES_METADATA, GROUP_METADATA, GROUPS_METADATA, LEEWAY_METADATA,
 };
@@ -82,7 +83,7 @@ impl RoutingLayer {
 
 impl Router {
     fn view(&self) -> Arc<View> {
-        Arc::clone(&self.global.view().borrow())
+        self.global.view().current()
     }
 
     /// The region group that is to answer; `None` for the global one. Errors: none can.
@@ -196,7 +197,7 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let is_alone = self.router.global.view().borrow().region_groups.is_empty();
+        let is_alone = self.router.global.view().current().region_groups.is_empty();
         let leeway = self.router.global.leeway();
         if is_alone && !request.headers().contains_key(GROUP_METADATA) {
             let answering = self.global.call(request);

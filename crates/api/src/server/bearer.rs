@@ -12,6 +12,7 @@ use holdfast_state::{Actor, ActorKind};
 use holdfast_types::Timestamp;
 use holdfast_types::hash::Hash;
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::token::random_bytes;
 use tonic::{Code, Status};
 
@@ -132,7 +133,8 @@ impl BearerAuth {
     /// Errors: the subject of the caller's ID token was revoked after the token was issued.
     pub(crate) fn check_revocation(&self, caller: &Caller) -> Result<(), Refusal> {
         let Some(issued_at) = caller.issued_at else { return Ok(()) };
-        if self.agreement.view().borrow().credentials.is_subject_revoked(&caller.actor, issued_at) {
+        if self.agreement.view().current().credentials.is_subject_revoked(&caller.actor, issued_at)
+        {
             let problem = format!("the tokens of {} were revoked", caller.actor.name);
             return Err(invalid(
                 problem,
@@ -182,7 +184,7 @@ fn in_force<T>(
     id: u64,
     read: impl FnOnce(&StoredApiToken) -> Option<T>,
 ) -> Result<T, Refusal> {
-    let view = Arc::clone(&global.view().borrow());
+    let view = global.view().current();
     if id > view.answers.index {
         let refusal = Refusal::new(
             Code::Unavailable,

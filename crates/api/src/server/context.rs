@@ -12,6 +12,7 @@ use holdfast_types::hash::Hash;
 use holdfast_types::logic_version::BOUND_REQUEST_IDS;
 use holdfast_types::seam::Clock;
 use holdfast_types::spec::{Check, Endpoint, SpecError};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::Payload;
@@ -308,7 +309,7 @@ impl Context {
 
     /// The view as this node knows it.
     pub(crate) fn latest(&self) -> Arc<View> {
-        Arc::clone(&self.deps.agreement.view().borrow())
+        self.deps.agreement.view().current()
     }
 
     /// The view that DNS answers from, and why it answers SERVFAIL to every question, where it does.

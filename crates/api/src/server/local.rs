@@ -8,6 +8,7 @@ use std::{fmt, io};
 
 use futures_util::StreamExt as _;
 use holdfast_state::Actor;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use hyper_util::rt::TokioIo;
 use prost::Message as _;
@@ -42,7 +43,7 @@ struct Server {
 
 impl fmt::Debug for LocalApi {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("LocalApi").field("served", &self.0.borrow().is_some()).finish()
+        f.debug_struct("LocalApi").field("served", &self.0.read(Option::is_some)).finish()
     }
 }
 
@@ -68,7 +69,7 @@ impl LocalApi {
 
     /// Returns what authenticates bearer tokens, while the API is served.
     pub(crate) fn auth(&self) -> Option<BearerAuth> {
-        self.0.borrow().as_ref().map(|server| server.auth.clone())
+        self.0.read(|server| server.as_ref().map(|server| server.auth.clone()))
     }
 
     /// Accepts connections until the returned stream is dropped.
@@ -98,7 +99,7 @@ async fn connect(
 ) -> io::Result<TokioIo<DuplexStream>> {
     let stopped = || io::Error::new(io::ErrorKind::NotConnected, "this agent's API is not running");
     drop(timeout(STARTUP, servers.wait_for(Option::is_some)).await);
-    let server = servers.borrow().clone().ok_or_else(stopped)?;
+    let server = servers.current().ok_or_else(stopped)?;
     let (client, accepted) = duplex(BUFFER.into());
     server.connections.send(accepted).await.map_err(|_| stopped())?;
     Ok(TokioIo::new(client))

@@ -8,6 +8,7 @@ use holdfast_ops::alert::{
 };
 use holdfast_state::{Actor, Command};
 use holdfast_types::{AgentId, BootId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::alert_service_client::AlertServiceClient;
@@ -130,7 +131,7 @@ async fn a_refused_letter_waits_for_a_person_who_has_it_sent_again() {
     let told: Vec<_> = told.iter().map(|one| (one.receiver.as_str(), one.reached)).collect();
     assert_eq!(told, [("chat", false)]);
 
-    let view = node.replica.view().borrow().clone();
+    let view = node.replica.view().current();
     let to = view.outbox.places.keys().next().expect("a letter").clone();
     let refused = AttemptResult::Refused("the workflow is gone".to_owned());
     for change in [OutboxChange::Begin(1), OutboxChange::End(1, refused)] {
@@ -190,7 +191,7 @@ async fn whoever_tests_a_receiver_hears_what_came_of_it() {
     assert!(answer.next_step.contains("then holdfast apply -f FILE"), "{}", answer.next_step);
 
     // The next test takes the place of the refused one.
-    let place = node.replica.view().borrow().outbox.places.get(&to).cloned();
+    let place = node.replica.view().current().outbox.places.get(&to).cloned();
     let place = place.expect("it was refused");
     assert!(place.refused.is_some(), "{place:?}");
     let done = AttemptResult::Done { message: None };

@@ -10,6 +10,7 @@ use holdfast_state::regions::registry::RegionChange;
 use holdfast_state::resources::window_schedule::Plan;
 use holdfast_state::{Actor, Command};
 use holdfast_types::ResourceName;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use ring::digest::{SHA256, digest};
 use ring::hmac;
@@ -54,7 +55,7 @@ pub(super) fn declare(node: &Node, kind: ResourceKind, name: &str, spec: Value) 
 pub(super) fn begin_window(node: &Node, name: &str, window: Value) {
     declare(node, ResourceKind::Maintenance, name, window);
     let key: ResourceKey = format!("maintenance/{name}").parse().expect("a key");
-    let declared = node.replica.view().borrow().resources.get(&key).map(|it| it.revision);
+    let declared = node.replica.view().current().resources.get(&key).map(|it| it.revision);
     let until = NOW + Duration::from_secs(3600);
     let plan = Plan {
         declared: declared.expect("it is stored"),
@@ -385,7 +386,7 @@ async fn whoever_takes_an_incident_in_pagerduty_acknowledges_its_alerts() {
     declare(&called.node, ResourceKind::Binding, "answers", binding);
     called.post("/api/v2/alerts", &latency()).await;
     pass(&called.node, Duration::from_secs(30));
-    let view = called.node.replica.view().borrow().clone();
+    let view = called.node.replica.view().current();
     let group = view.groups.keys().next().expect("somebody was told");
     let event = |event_type: &str, at: &str| {
         let event = json!({
@@ -402,7 +403,7 @@ async fn whoever_takes_an_incident_in_pagerduty_acknowledges_its_alerts() {
         format!("X-PagerDuty-Signature: v1=00,v1={tag}")
     };
     let answered = || {
-        let view = called.node.replica.view().borrow().clone();
+        let view = called.node.replica.view().current();
         let alert = view.alerts.values().next().expect("it fires").acknowledged.clone();
         alert.map(|one| (one.by, one.comment))
     };

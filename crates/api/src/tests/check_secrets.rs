@@ -3,6 +3,7 @@
 use holdfast_state::resources::revision::Revision;
 use holdfast_state::{Actor, Command, State};
 use holdfast_types::spec::{CheckKind, Service};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
@@ -35,7 +36,7 @@ fn agreed(node: &Node, command: Command) {
 }
 
 fn values(node: &Node, name: &str) -> Vec<String> {
-    let view = node.replica.view().borrow().clone();
+    let view = node.replica.view().current();
     let CheckKind::Http(http) =
         &view.services.get(&name.parse().expect("valid")).expect("declared").spec.checks[0].kind
     else {

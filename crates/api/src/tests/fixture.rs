@@ -33,6 +33,7 @@ use holdfast_types::spec::{Service, SpecError, Zone};
 use holdfast_types::time::millis;
 use holdfast_types::zone::signing::Ds;
 use holdfast_types::{AgentId, GroupId, RequestId, ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::entry;
 use holdfast_wire::lookup::Lookup;
@@ -219,7 +220,7 @@ impl Consensus for Replica {
     }
 
     fn known_until(&self) -> Timestamp {
-        NOW.max(self.view.borrow().answers.at)
+        NOW.max(self.view.current().answers.at)
     }
 
     async fn read_index_for_writer_lease(
@@ -232,7 +233,7 @@ impl Consensus for Replica {
     }
 
     fn quorum_contact(&self) -> QuorumContact {
-        *self.contact.borrow()
+        self.contact.current()
     }
 
     async fn read_index(&self, _: Duration) -> Result<u64, AgreementError> {
@@ -260,8 +261,8 @@ impl Consensus for Replica {
             role: MemberRole::Leader,
             leader: Some(AgentId(1)),
             term: 1,
-            quorum: *self.quorum.borrow(),
-            quorum_lost: (!*self.quorum.borrow()).then_some(Duration::from_secs(90)),
+            quorum: self.quorum.current(),
+            quorum_lost: (!self.quorum.current()).then_some(Duration::from_secs(90)),
             dismissed: false,
             log_end: LogEnd { term: 1, index: state.index() },
             former: vec!["eu-9".to_owned()],
@@ -360,7 +361,7 @@ impl Consensus for Replica {
 
     /// A group of one is its own quorum, unless that is said to be gone.
     async fn recover_alone(&self, order: RecoveryOrder) -> Result<u64, RecoverError> {
-        if *self.quorum.borrow() {
+        if self.quorum.current() {
             return Err(RecoverError::Quorum(vec!["eu-2".to_owned()]));
         }
         if !order.lose_more {
@@ -487,7 +488,7 @@ impl NodeFacts for Replica {
     fn served(&self) -> Result<Arc<Answers>, String> {
         match self.withheld.lock().expect("not poisoned").clone() {
             Some(why) => Err(why),
-            None => Ok(Arc::clone(&self.view.borrow().answers)),
+            None => Ok(Arc::clone(&self.view.current().answers)),
         }
     }
 }

@@ -15,6 +15,7 @@ use holdfast_state::regions::zone_migration::errands;
 use holdfast_state::{Actor, ActorKind, Command, State, View};
 use holdfast_types::id::IncidentId;
 use holdfast_types::{AgentId, GroupId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::ca::{Authority, CertificateRole};
 use holdfast_wire::command::Proposal;
@@ -64,7 +65,7 @@ fn decide(replica: &Replica, actor: Actor, command: Command) -> u64 {
 }
 
 fn view(replica: &Replica) -> Arc<View> {
-    replica.view().borrow().clone()
+    replica.view().current()
 }
 
 fn member(id: u64, name: &str, node: &Node) -> GroupMember {

@@ -8,6 +8,7 @@ use holdfast_state::{Actor, Command, State};
 use holdfast_types::seam::Entropy;
 use holdfast_types::spec::Service;
 use holdfast_types::stored::hash;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
@@ -79,7 +80,7 @@ fn declared() -> pb::Service {
 
 /// What the group stores of `shop`.
 fn stored(node: &Node) -> Service {
-    let view = node.replica.view().borrow().clone();
+    let view = node.replica.view().current();
     let status = view.services.get(&"shop".parse().expect("valid")).expect("declared");
     Service::clone(&status.spec)
 }

@@ -7,6 +7,7 @@ use holdfast_client::connection::{Connection, Security};
 use holdfast_manifest::sample::{self, SERVICE, ZONE};
 use holdfast_ops::resource::{ResourceKind, Verb};
 use holdfast_state::{Actor, Command, State};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::metadata::DRY_RUN_METADATA;
@@ -110,12 +111,12 @@ async fn dependent_documents_are_validated_together_and_applied_once_with_defaul
     let dry =
         submit(&channel, pb::ApplyManifestsRequest { dry_run: true, ..request.clone() }).await;
     assert_eq!(outcomes(&dry), [Outcome::Changed; 3], "{dry:?}");
-    assert!(node.replica.view().borrow().zones.is_empty());
+    assert!(node.replica.view().current().zones.is_empty());
 
     let first = submit(&channel, request.clone()).await;
     assert_eq!(outcomes(&first), [Outcome::Changed; 3], "{first:?}");
     let expected = sample::service(SERVICE);
-    let view = node.replica.view().borrow().clone();
+    let view = node.replica.view().current();
     assert_eq!(*view.services.get(&expected.id).expect("stored").spec, expected);
     assert_eq!(submit(&channel, request).await, first);
 }
@@ -129,7 +130,7 @@ async fn every_refusal_is_reported_and_nothing_is_written() {
     let kinds: Vec<_> = response.errors.iter().map(|error| error.kind.as_str()).collect();
     assert_eq!(kinds, ["service", "slo"], "{response:?}");
     assert_eq!(response.results[0].outcome(), Outcome::NotSent);
-    assert!(node.replica.view().borrow().zones.is_empty());
+    assert!(node.replica.view().current().zones.is_empty());
 
     let request = pb::ApplyManifestsRequest { errors_in_response: false, ..request };
     let status =
@@ -163,7 +164,7 @@ async fn costly_patterns_are_refused_in_a_batch_and_in_one_service() {
     let request = apply(sample::service(&with_patterns(8)).to_proto());
     let status = registry(&node).await.apply_service(request).await.expect_err("too costly");
     assert!(status.message().contains("complexity limit"), "{status}");
-    assert!(node.replica.view().borrow().services.is_empty());
+    assert!(node.replica.view().current().services.is_empty());
     assert!(submit(&channel, batch(&[ZONE, &shop])).await.changed);
 }
 
@@ -372,7 +373,7 @@ async fn batches_are_one_set_that_is_applied_only_if_it_is_complete() {
     }
     let response = in_batches(&channel, &["c", "b"], 1).await;
     assert_eq!(outcomes(&response), [Outcome::Changed, Outcome::Unchanged, Outcome::Deleted]);
-    assert_eq!(node.replica.view().borrow().services.len(), 2);
+    assert_eq!(node.replica.view().current().services.len(), 2);
 }
 
 #[tokio::test]
@@ -408,7 +409,7 @@ async fn further_batches_must_be_announced_within_the_limit_by_a_caller_who_may_
         let refused = client.apply_manifest_batches(bearing(&token, messages)).await;
         assert_eq!(refused.err().map(|status| status.code()), Some(code), "{further_batches}");
     }
-    assert_eq!(agent.node.replica.view().borrow().services.len(), 2);
+    assert_eq!(agent.node.replica.view().current().services.len(), 2);
 }
 
 #[tokio::test]
@@ -482,7 +483,7 @@ async fn a_prune_continues_after_an_object_that_another_run_has_deleted() {
     let report = holdfast_apply::apply(&client, &documents, pruning(), &delete_first).await;
     let response = report.expect("it may prune").to_response(&documents);
     assert_eq!(outcomes(&response), [Outcome::Changed, Outcome::Deleted, Outcome::Deleted]);
-    assert_eq!(node.replica.view().borrow().services.len(), 1);
+    assert_eq!(node.replica.view().current().services.len(), 1);
 }
 
 #[tokio::test]

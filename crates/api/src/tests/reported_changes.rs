@@ -1,5 +1,6 @@
 //! Deployments that a CI reports over a real socket.
 
+use holdfast_watch::WatchExt as _;
 use serde_json::{Value, json};
 
 use super::calls::{Called, TOKEN};
@@ -33,7 +34,7 @@ async fn a_ci_reports_a_deployment_and_may_repeat_itself() {
     assert_eq!(called.post(PATH, &end).await, (200, begun.clone()));
     assert_eq!(called.post(PATH, &end).await, (200, begun.clone()));
 
-    let view = called.node.replica.view().borrow().clone();
+    let view = called.node.replica.view().current();
     assert_eq!(view.changes.len(), 1);
     let (id, change) = view.changes.iter().next().expect("it began");
     assert_eq!(begun, json!({ "change": id.0 }));
@@ -108,7 +109,7 @@ async fn a_ci_that_reports_to_pagerduty_only_changes_the_address() {
         let (status, said) = enqueue("secret").await;
         assert_eq!((status, &said["status"]), (202, &json!("success")), "{said}");
     }
-    let view = called.node.replica.view().borrow().clone();
+    let view = called.node.replica.view().current();
     assert_eq!(view.changes.len(), 1, "the second event is a repetition");
     let (id, change) = view.changes.iter().next().expect("it is there");
     let texts = [&change.text, &change.author, &change.link, &change.details.ticket];

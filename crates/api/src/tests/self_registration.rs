@@ -5,6 +5,7 @@ use std::time::Duration;
 use holdfast_consensus::QuorumContact;
 use holdfast_ops::resource::ResourceKind;
 use holdfast_state::{Actor, Command, State};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::registry_service_client::RegistryServiceClient;
@@ -74,7 +75,7 @@ async fn a_program_registers_stays_alive_and_leaves_without_preparation() {
     }
     let gone = client.keep_alive(keep_alive(false)).await.expect_err("it has left");
     assert_eq!(gone.code(), Code::NotFound);
-    assert!(node.replica.view().borrow().leases.by_id.is_empty());
+    assert!(node.replica.view().current().leases.by_id.is_empty());
 }
 
 #[tokio::test]
@@ -109,7 +110,7 @@ async fn an_invalid_registration_creates_no_service() {
         let refused = client.register(request).await.expect_err("it is invalid");
         assert_eq!(refused.code(), Code::InvalidArgument, "{refused:?}");
     }
-    assert!(node.replica.view().borrow().services.is_empty());
+    assert!(node.replica.view().current().services.is_empty());
 }
 
 #[tokio::test]
@@ -164,7 +165,7 @@ async fn a_registration_that_the_group_refuses_leaves_no_service() {
     let reused = pb::RegisterRequest { service: "cart".into(), ..first };
     let refused = client.register(reused).await.expect_err("the request id is used");
     assert_eq!(refused.code(), Code::AlreadyExists, "{refused:?}");
-    assert_eq!(node.replica.view().borrow().services.len(), 1);
+    assert_eq!(node.replica.view().current().services.len(), 1);
     assert_eq!(logged(&node, |it| matches!(it.change(), Command::ApplyService { .. })), 0);
 }
 
@@ -194,5 +195,5 @@ async fn a_registration_creates_no_service_that_needs_an_approval() {
     declare(&node, ResourceKind::ApprovalPolicy, "all", json!({ "risk": "low" }));
     let refused = client.register(registration()).await.expect_err("the policy covers it");
     assert!(refused.message().contains("needs an approval"), "{refused:?}");
-    assert!(node.replica.view().borrow().services.is_empty());
+    assert!(node.replica.view().current().services.is_empty());
 }

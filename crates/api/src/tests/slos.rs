@@ -6,6 +6,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec, Risk};
 use holdfast_state::{Actor, View};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::resource_service_client::ResourceServiceClient;
@@ -191,7 +192,7 @@ async fn the_http_gate_tells_nothing_to_a_caller_without_a_role() {
 #[tokio::test]
 async fn a_service_is_healthy_for_the_gate_only_while_all_its_endpoints_are_up() {
     let (called, _) = start().await;
-    let view = called.node.replica.view().borrow().clone();
+    let view = called.node.replica.view().current();
     let mut status = ServiceStatus::clone(view.services.values().next().expect("there are two"));
     status.endpoints.iter_mut().for_each(|endpoint| endpoint.verdict = Verdict::Up);
     assert_eq!(unhealthy(&status), None);
@@ -209,7 +210,7 @@ async fn stopped_monitoring_makes_the_gate_warn_unless_it_blocks() {
         slos.report_events(events(name, bad)).await.expect("they are counted");
     }
     let replica = &*called.node.replica;
-    let view = View { monitoring_stopped: Some(7), ..View::clone(&replica.view().borrow()) };
+    let view = View { monitoring_stopped: Some(7), ..View::clone(&replica.view().current()) };
     for (service, decision) in [("web", pb::GateAnswer::Warn), ("shop", pb::GateAnswer::Block)] {
         let question = GateQuestion {
             service: service.parse().expect("an id"),
@@ -232,7 +233,7 @@ async fn the_status_of_the_http_gate_is_its_decision() {
         objective(&called, name, name);
         slos.report_events(events(name, bad)).await.expect("they are counted");
     }
-    let changes = || called.node.replica.view().borrow().changes.iter().count();
+    let changes = || called.node.replica.view().current().changes.iter().count();
     for (request, status, decision, recorded) in [
         ("GET /gate?service=web", 200, json!("allow"), 0),
         ("GET /gate?service=web&require_healthy=true", 409, json!("block"), 0),
@@ -298,7 +299,7 @@ async fn a_waiver_does_not_open_the_gate_for_the_login_of_its_approver() {
     declare(&called.node, ResourceKind::Slo, "up", spec);
     slos.report_events(events("up", 500)).await.expect("they are counted");
     let group = &*called.node.replica;
-    let view = group.view().borrow().clone();
+    let view = group.view().current();
     for (login, expected) in
         [("ann@example.com", pb::GateAnswer::Block), ("ben@example.com", pb::GateAnswer::Warn)]
     {

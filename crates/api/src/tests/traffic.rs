@@ -5,6 +5,7 @@ use std::time::Duration;
 use holdfast_failover::overrides::{Order, Scope};
 use holdfast_state::{Actor, Command};
 use holdfast_types::logic_version::OVERRIDE_RECORDS;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
@@ -37,7 +38,7 @@ pub(super) fn force_up(replica: &Replica, service: &str, pools: &[&str]) {
 
 /// Returns the active pool of the group's only service.
 pub(super) fn active(replica: &Replica) -> String {
-    let view = replica.view().borrow().clone();
+    let view = replica.view().current();
     let service = view.services.values().next().expect("a service");
     service.selection.active.as_ref().expect("a pool").to_string()
 }
@@ -127,7 +128,7 @@ async fn a_dry_run_and_a_change_are_refused_alike() {
             check(&result.expect_err(text), code, reason, text);
         }
     }
-    assert_eq!(node.replica.view().borrow().overrides.len(), 1, "only the forced health");
+    assert_eq!(node.replica.view().current().overrides.len(), 1, "only the forced health");
 }
 
 #[tokio::test]

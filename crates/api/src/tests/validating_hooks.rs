@@ -9,6 +9,7 @@ use holdfast_ops::resource::{Hook, Resource, ResourceKind};
 use holdfast_state::recovery::hook_call::{CallResult, CallStatus};
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::ResourceName;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::pb::metadata::{VALIDATED_METADATA, WRITE_SUFFIX};
@@ -96,7 +97,7 @@ async fn a_refused_service_is_not_stored_by_any_method() {
         let status = result.expect_err("the hook refuses it");
         assert!(status.message().contains("needs a runbook"), "{status}");
     }
-    assert_eq!(node.replica.view().borrow().services.len(), 1);
+    assert_eq!(node.replica.view().current().services.len(), 1);
     assert!(submit(&channel, batch(&[&blog])).await.changed);
 }
 
@@ -131,7 +132,7 @@ async fn a_hook_is_not_called_again_while_a_batch_is_written() {
     let zone = ZONE.replace("192.0.2.1", "192.0.2.2");
     let request = batch(&[&zone, &SERVICE.replace("shop", "blog"), &receiver("webhook")]);
     assert_eq!(submit(&channel, request).await.errors, []);
-    assert_eq!(node.replica.view().borrow().services.len(), 2);
+    assert_eq!(node.replica.view().current().services.len(), 2);
     assert_eq!(server.received.lock().len(), 3);
 }
 
@@ -158,7 +159,7 @@ async fn another_agent_finishes_a_batch_without_calling_the_hook() {
     for request in requests {
         client.apply_service(request).await.expect("it was validated");
     }
-    assert_eq!(second.replica.view().borrow().services.len(), 3);
+    assert_eq!(second.replica.view().current().services.len(), 3);
     assert!(server.received.lock().is_empty());
 }
 
@@ -178,7 +179,7 @@ async fn hooks_that_change_during_a_batch_apply_only_to_later_requests() {
     let moved = hook("policy").replace("/in", "/moved");
     assert_eq!(submit(&channel, batch(&[&moved, &hook("silent")])).await.errors, []);
     client.apply_service(second).await.expect("it was validated");
-    assert_eq!(node.replica.view().borrow().services.len(), 3);
+    assert_eq!(node.replica.view().current().services.len(), 3);
     assert_eq!(server.received.lock().len(), 2);
 
     // The acceptance of only one hook does not let a repeated request pass.
@@ -230,7 +231,7 @@ async fn the_first_hook_of_a_kind_does_not_stop_a_validated_batch() {
     };
     let (response, ()) = tokio::join!(running, declare_hook);
     assert_eq!(response.errors, []);
-    assert_eq!(node.replica.view().borrow().services.len(), 1);
+    assert_eq!(node.replica.view().current().services.len(), 1);
 
     let later = batch(&[&SERVICE.replace("shop", "blog"), &SERVICE.replace("shop", "wiki")]);
     assert_eq!(submit(&channel, later).await.errors[0].reason, "HOOK_REFUSED");
@@ -258,7 +259,7 @@ async fn a_lagging_agent_calls_a_new_hook_before_it_records_an_acceptance() {
     let session = format!("{}{WRITE_SUFFIX}", id());
     client.apply_service(in_session(&session, &request("blog"))).await.expect("it is accepted");
 
-    let view = node.replica.view().borrow().clone();
+    let view = node.replica.view().current();
     let (_, policy) = ResourceKind::Hook.among(&view.resources).next().expect("it is stored");
     let resource = Resource { name: "silent".parse().expect("a name"), spec: policy.spec.clone() };
     let command = Command::ApplyResource { resource, if_revision: None };

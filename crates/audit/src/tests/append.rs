@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
+
 use super::*;
 use crate::{AppendError, AuditStore, Durable, Health, Opened};
 
@@ -72,7 +74,7 @@ async fn a_gap_is_told_and_nothing_is_taken() {
 async fn entries_without_records_move_the_index() {
     let (_, log) = filled(10).await;
     log.append(Vec::new(), 99).await.expect("appends nothing");
-    assert_eq!(*log.durable().borrow(), Durable { sequence: 10, index: 99 });
+    assert_eq!(log.durable().current(), Durable { sequence: 10, index: 99 });
 }
 
 #[tokio::test]
@@ -84,10 +86,10 @@ async fn a_failed_sync_halts_and_is_never_tried_again() {
     assert!(matches!(log.append(next(), 8).await, Err(AppendError::Halted(_))));
     store.fail_syncs(false);
     assert!(matches!(log.append(next(), 8).await, Err(AppendError::Halted(_))));
-    assert_eq!(log.durable().borrow().sequence, 3, "nothing is called durable that is not");
+    assert_eq!(log.durable().current().sequence, 3, "nothing is called durable that is not");
     assert!(health.has_changed().expect("watched"));
     assert!(
-        matches!(&*health.borrow_and_update(), Health::Halted { reason, mendable: false } if reason.contains("sync"))
+        matches!(health.current_and_update(), Health::Halted { reason, mendable: false } if reason.contains("sync"))
     );
 }
 

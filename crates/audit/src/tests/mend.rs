@@ -1,5 +1,7 @@
 //! A full disk: the log halts, and goes on once there is room, from what it holds.
 
+use holdfast_watch::WatchExt as _;
+
 use super::*;
 use crate::{AppendError, AuditStore, Durable, Health};
 
@@ -20,7 +22,7 @@ async fn a_full_disk_halts_until_there_is_room() {
     store.fill_up(false);
     log.mend().await.expect("there is room");
     assert_eq!(log.health(), Health::Writable);
-    assert_eq!(*log.durable().borrow(), Durable { sequence: 3, index: 6 });
+    assert_eq!(log.durable().current(), Durable { sequence: 3, index: 6 });
     log.append(part(4, 5), 10).await.expect("appends");
     assert_eq!(log.head(), head_of(&chain(5)));
     log.mend().await.expect("nothing is wrong, and nothing happens");
@@ -79,16 +81,16 @@ async fn the_log_is_needed_until_what_was_passed_over_is_here() {
     let (store, log) = filled(10).await;
     log.skip_to(head_of(&chain(20))).await.expect("announces");
     log.append(part(21, 25), 50).await.expect("appends");
-    assert_eq!(*log.durable().borrow(), Durable { sequence: 25, index: 20 });
+    assert_eq!(log.durable().current(), Durable { sequence: 25, index: 20 });
     log.backfill(part(11, 15)).await.expect("fills");
     drop(log);
     store.crash();
 
     let log = over(&store);
-    assert_eq!(log.durable().borrow().index, 20, "it is still owed");
+    assert_eq!(log.durable().current().index, 20, "it is still owed");
     // The entries since the last snapshot are applied again.
     log.append(part(5, 25), 50).await.expect("appends");
-    assert_eq!((log.health(), log.durable().borrow().index), (Health::Writable, 50));
+    assert_eq!((log.health(), log.durable().current().index), (Health::Writable, 50));
     assert_eq!(log.read(1..=25, usize::MAX).expect("reads"), chain(25));
 }
 
@@ -97,7 +99,7 @@ async fn behind_a_snapshot_the_log_is_not_needed() {
     let (_, log) = filled(10).await;
     log.skip_to(head_of(&chain(20))).await.expect("announces");
     log.set_head(head_of(&chain(30)), 60).await.expect("announces");
-    assert_eq!(log.durable().borrow().index, 60);
+    assert_eq!(log.durable().current().index, 60);
 }
 
 #[tokio::test]

@@ -4,6 +4,8 @@ use std::fs;
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use holdfast_watch::WatchExt as _;
+
 use super::*;
 use crate::{OpenError, Opened};
 
@@ -48,7 +50,7 @@ async fn what_was_called_durable_survives_a_kill() {
         let durable = if round % 2 == 0 {
             log.settle().await.expect("settles")
         } else {
-            *log.durable().borrow()
+            log.durable().current()
         };
         let killed = dir.path().join(format!("killed-{round}"));
         copy_files(&live, &killed);

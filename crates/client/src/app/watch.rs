@@ -2,6 +2,7 @@
 
 use std::convert::Infallible;
 
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{oneshot, watch};
 use tonic::{Response, Status, Streaming};
@@ -50,18 +51,18 @@ impl Holdfast {
 impl Watch {
     /// Returns the latest state, without a request.
     pub fn current(&self) -> ServiceState {
-        self.state.borrow().clone()
+        self.state.current()
     }
 
     /// Whether the observers agree that nothing can serve, so that callers should use their fallback.
     pub fn is_down(&self) -> bool {
-        self.state.borrow().down
+        self.state.read(|state| state.down)
     }
 
     /// Waits for a change, and returns the latest state.
     pub async fn changed(&mut self) -> Result<ServiceState, Failure> {
         self.state.changed().await.map_err(stopped)?;
-        Ok(self.state.borrow_and_update().clone())
+        Ok(self.state.current_and_update())
     }
 }
 
@@ -114,7 +115,7 @@ impl WatchTask {
     }
 
     fn publish(&self, state: ServiceState) {
-        let has_changed = *self.sender.borrow() != state;
+        let has_changed = self.sender.current() != state;
         if has_changed {
             self.sender.send_replace(state);
         }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_types::ServiceId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::pb::metadata::{
     ABOUT_METADATA, DECLARES_METADATA, DRIFT_METADATA, EMERGENCY_METADATA, GROUP_METADATA,
     GROUPS_METADATA, LEEWAY_METADATA, STOPPED_METADATA,
@@ -117,13 +118,13 @@ impl Client {
 
     /// The region groups that its answers so far have named; none where a group is named.
     pub fn other_groups(&self) -> Vec<String> {
-        if self.group().is_some() { Vec::new() } else { self.aim.heard.borrow().clone() }
+        if self.group().is_some() { Vec::new() } else { self.aim.heard.current() }
     }
 
     /// The group that has answered, if its answers say that the cluster has several.
     pub fn sole_group(&self) -> Option<String> {
         let answered = self.aim.told.group.get().map(String::as_str).or(self.group());
-        let has_several = !self.aim.heard.borrow().is_empty();
+        let has_several = !self.aim.heard.read(|heard| heard.is_empty());
         has_several.then(|| answered.unwrap_or(GLOBAL_NAME).to_owned())
     }
 
@@ -218,7 +219,7 @@ impl Client {
     /// Makes sure that a member knows of groups: an older one would act in the global group instead.
     pub(super) async fn check_group(&self, channel: Channel) -> Result<(), Status> {
         let Some(group) = self.group().filter(|group| *group != GLOBAL_NAME) else { return Ok(()) };
-        if !self.aim.heard.borrow().is_empty() {
+        if !self.aim.heard.read(|heard| heard.is_empty()) {
             return Ok(());
         }
         let request = self.request(pb::GetClusterRequest::default());

@@ -23,6 +23,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use holdfast_types::AgentId;
 use holdfast_types::time::millis;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::PeerAddress;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep_until};
@@ -282,8 +283,8 @@ impl Group {
 
     /// How long this member waits for others that change to this step.
     fn turn(&self, step: Duration, has_quorum: bool) -> Duration {
-        let members = &self.0.status.borrow().members;
-        turn_at(step) * turns_before(self.0.config.me.id, members, has_quorum)
+        let me = self.0.config.me.id;
+        turn_at(step) * self.0.status.read(|status| turns_before(me, &status.members, has_quorum))
     }
 
     /// Whether the turn of this member has come, which has wanted a slower step since then.
@@ -296,7 +297,8 @@ impl Group {
 
     /// The members that this one exchanges the log with.
     fn partners(&self) -> Vec<MemberStatus> {
-        let (me, mut members) = (self.0.config.me.id, self.0.status.borrow().members.clone());
+        let (me, mut members) =
+            (self.0.config.me.id, self.0.status.read(|status| status.members.clone()));
         let votes = members.iter().any(|one| one.id == me && one.voter);
         members.retain(|one| one.id != me && (votes || one.voter));
         members

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use holdfast_state::cluster::membership::Membership;
+use holdfast_watch::WatchExt as _;
 
 use super::Group;
 use crate::config::BootstrapMode;
@@ -34,7 +35,7 @@ impl Group {
 
     /// Returns `true` if this member has no state, so that its view says nothing about the cluster.
     pub fn is_empty(&self) -> bool {
-        let has_members = !self.view().borrow().members.is_empty();
+        let has_members = !self.view().current().members.is_empty();
         !has_members && self.0.log.as_ref().is_none_or(LogStore::is_new)
     }
 

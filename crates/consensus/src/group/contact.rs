@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use tokio::time::Instant;
 
 use super::{Group, GroupStatus, RaftRole};
@@ -24,12 +25,12 @@ pub enum QuorumContact {
 impl Group {
     /// Returns this agent's contact with a quorum.
     pub fn quorum_contact(&self) -> QuorumContact {
-        quorum_contact(&self.0.status.borrow(), self.0.config.timings, self.0.started)
+        self.0.status.read(|status| quorum_contact(status, self.0.config.timings, self.0.started))
     }
 
     /// Returns how long the state stays current without further contact; zero if it is stale.
     pub fn time_until_stale(&self) -> Duration {
-        time_until_stale(&self.0.status.borrow(), self.0.config.timings)
+        self.0.status.read(|status| time_until_stale(status, self.0.config.timings))
     }
 }
 

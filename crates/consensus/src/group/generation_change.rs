@@ -20,6 +20,7 @@ use futures_util::stream::FuturesUnordered;
 use holdfast_state::Command;
 use holdfast_types::Generation;
 use holdfast_types::logic_version::RECOVERY_KEEPS_MEMBERS;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{PeerAddress, RefusalReason, WireError};
 use openraft::EntryPayload;
 use tokio::time::{Instant, sleep};
@@ -68,7 +69,7 @@ enum Standing {
 impl Following {
     pub(super) async fn run(self, stop: CancellationToken) {
         let mut superseded_by = self.link.generation.superseded_by();
-        let stored = *superseded_by.borrow();
+        let stored = superseded_by.current();
         let follow = async {
             stored.into_iter().for_each(|by| self.halt(by));
             while superseded_by.wait_for(Option::is_some).await.is_ok() && self.follow().await {}
@@ -80,7 +81,7 @@ impl Following {
     async fn follow(&self) -> bool {
         let (life, heard) = (&self.link.generation, Instant::now());
         loop {
-            let Some(by) = *life.superseded_by().borrow() else { return true };
+            let Some(by) = life.superseded_by().current() else { return true };
             // Who could not follow a staged restore keeps its declarations for an export.
             let log = self.log.as_ref().filter(|_| life.staged() != Some(by));
             let standing = match log {
@@ -89,7 +90,7 @@ impl Following {
             };
             match standing {
                 Some(Standing::Kept(peer, applied)) => {
-                    let runs = self.machine.halted().borrow().is_none();
+                    let runs = self.machine.halted().current().is_none();
                     let fits = runs && self.is_part_of(&peer, by).await;
                     let is_done = if fits {
                         self.enter(by)

@@ -19,6 +19,7 @@ use std::io;
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{MAX_CHUNK_BYTES, MessageKind, PeerAddress, PeerRefusal};
 use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
 use openraft::vote::RaftLeaderId as _;
@@ -313,8 +314,8 @@ impl Group {
     ///
     /// The next start replaces the state with theirs.
     pub fn distrust(&self, reason: &str) {
-        let index = self.0.machine.progress().borrow().applied;
-        if self.0.machine.halted().borrow().is_some() {
+        let index = self.0.machine.progress().read(|progress| progress.applied);
+        if self.0.machine.halted().current().is_some() {
             return;
         }
         match self.0.config.storage.replace(DISTRUSTED, index.to_string().into()) {
@@ -332,13 +333,14 @@ impl Group {
         let mut log = self.0.log.clone().ok_or_else(|| internal("this agent has no raft log"))?;
         let entries = log.limited_get_log_entries(from, to).await.map_err(internal)?;
         let entries = entries.iter().map(|entry| codec::encode_entry(entry).into()).collect();
-        let committed = self.0.status.borrow().committed;
+        let committed = self.0.status.read(|status| status.committed);
         // Read first, so that an entry that was applied after a stop is reported with that stop.
-        let applied = self.0.machine.progress().borrow().applied;
-        let panics = self.0.machine.monitoring_panics().borrow();
-        let monitoring_panicked = panics.vote == Some(from);
-        let agreed = panics.agreed.iter().rfind(|(index, _)| *index == from);
-        let monitoring_stopped_in = agreed.map(|(_, term)| *term);
+        let applied = self.0.machine.progress().read(|progress| progress.applied);
+        let (monitoring_panicked, monitoring_stopped_in) =
+            self.0.machine.monitoring_panics().read(|panics| {
+                let agreed = panics.agreed.iter().rfind(|(index, _)| *index == from);
+                (panics.vote == Some(from), agreed.map(|(_, term)| *term))
+            });
         let reply = EntriesReply {
             entries,
             committed,

@@ -45,6 +45,7 @@ use crate::codec::rpc::{Failure, FailureKind, IdentifyReply};
 use crate::config::Member;
 use crate::error::ChangeError;
 use crate::network::IDENTIFY;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::types::{LogId, NodeRecord};
 
 /// How long one question for a member's identity may take.
@@ -239,9 +240,8 @@ impl Group {
     /// Whether the member votes, in the old or in the new half of an unfinished change.
     fn votes(&self, id: AgentId) -> Result<bool, Failure> {
         let raft = self.raft().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        Ok(metrics.membership_config.voter_ids().any(|voter| voter == id.0))
+        let membership = raft.metrics().read(|metrics| metrics.membership_config.clone());
+        Ok(membership.voter_ids().any(|voter| voter == id.0))
     }
 
     /// Changes the members, if they are still those at `judged_by`.
@@ -261,16 +261,14 @@ impl Group {
     async fn caught_up(&self, id: u64) -> Result<(), Failure> {
         let raft = self.raft().map_err(|why| Failure::new(FailureKind::Stopped, why))?;
         let mut metrics = raft.metrics();
-        let goal = metrics.borrow_watched().last_log_index;
+        let goal = metrics.read(|metrics| metrics.last_log_index);
         loop {
-            {
-                let metrics = metrics.borrow_and_update();
-                let Some(replication) = &metrics.replication else { return Err(lost(raft)) };
-                let known = self.0.machine.has_member(AgentId(id));
-                let matched = replication.get(&id).and_then(|at| at.as_ref().map(|at| at.index));
-                if !known || id == self.0.config.me.id.0 || matched >= goal {
-                    return Ok(());
-                }
+            let replication = metrics.read_and_update(|metrics| metrics.replication.clone());
+            let Some(replication) = replication else { return Err(lost(raft)) };
+            let known = self.0.machine.has_member(AgentId(id));
+            let matched = replication.get(&id).and_then(|at| at.as_ref().map(|at| at.index));
+            if !known || id == self.0.config.me.id.0 || matched >= goal {
+                return Ok(());
             }
             if metrics.changed().await.is_err() {
                 return Err(Failure::new(FailureKind::Stopped, "raft has stopped"));
@@ -286,14 +284,14 @@ impl Group {
         }
         // Told to hand over, Raft leads no more, whether or not the other can: one that is away would depose leader
         // after leader, each time this is asked again.
-        let last_index = metrics.borrow_and_update().last_log_index;
+        let last_index = metrics.read_and_update(|metrics| metrics.last_log_index);
         loop {
             let has_log = self
                 .successor_candidates()
                 .iter()
                 .any(|(matched, id)| *id == to && *matched >= last_index);
             let is_ready = has_log && self.can_lead(to, self.0.config.timings.election_max).await;
-            if !metrics.borrow_and_update().state.is_leader() {
+            if !metrics.read_and_update(|metrics| metrics.state.is_leader()) {
                 return Err(lost(raft));
             }
             if is_ready {

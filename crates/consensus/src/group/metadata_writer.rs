@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -16,6 +15,7 @@ use super::status::news;
 use crate::config::GroupConfig;
 use crate::known_peers::Contacts;
 use crate::network::Link;
+use crate::raft_watch::RaftWatchExt as _;
 
 /// How often everything that is known of promises is stored, and room is kept back; boots and terms are at once.
 const KEEP_EVERY: Duration = Duration::from_secs(60);
@@ -37,8 +37,8 @@ impl Notes {
         let mut contacts = Contacts::new(config.storage.clone());
         let mut kept = Instant::now();
         loop {
-            drop(roles.borrow_and_update());
-            let members = metrics.borrow_and_update().membership_config.clone();
+            roles.mark_unchanged();
+            let members = metrics.read_and_update(|metrics| metrics.membership_config.clone());
             let all = kept.elapsed() >= KEEP_EVERY;
             if all {
                 kept = Instant::now();

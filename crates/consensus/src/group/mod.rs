@@ -56,6 +56,7 @@ use holdfast_state::{
 };
 use holdfast_types::spec::{Service, Zone};
 use holdfast_types::{AgentId, BootId, DnsName, GroupId, RequestId, ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use openraft::EntryPayload;
 use tokio::sync::watch;
@@ -162,23 +163,22 @@ impl Group {
     /// The group's time now, as its leader told it. A wrong clock of this agent does not change it.
     pub fn time(&self) -> Timestamp {
         let told = self.0.link.stamper.tell().unwrap_or_else(|| self.wall_time());
-        told.max(self.view().borrow().answers.at)
+        told.max(self.view().current().answers.at)
     }
 
     /// The group's time up to which this agent knows the state: its last contact with a quorum.
     pub fn known_until(&self) -> Timestamp {
-        let lost = {
-            let status = self.0.status.borrow();
+        let lost = self.0.status.read(|status| {
             let lost = status.quorum_until.map(|at| at.elapsed());
             if status.quorum_ok { Some(Duration::ZERO) } else { lost }
-        };
+        });
         let contact = lost.map(|lost| self.time().before(lost)).unwrap_or_default();
-        contact.max(self.view().borrow().answers.at)
+        contact.max(self.view().current().answers.at)
     }
 
     /// What the members' clocks agree on, as far as this agent heard them; a leader hears them.
     pub fn wall_time(&self) -> Timestamp {
-        self.0.link.clocks.agreed(self.view().borrow().answers.at)
+        self.0.link.clocks.agreed(self.view().current().answers.at)
     }
 
     /// The time by which this agent's clock is ahead of the members' agreed time.
@@ -270,7 +270,7 @@ impl Group {
             match tokio::time::timeout_at(until, caught_up).await {
                 Ok(Ok(_)) => Ok(index),
                 _ => {
-                    let applied = self.0.machine.progress().borrow().applied;
+                    let applied = self.0.machine.progress().read(|progress| progress.applied);
                     Err(ReadError::Behind { applied, wanted: index })
                 }
             }
@@ -335,7 +335,7 @@ impl Group {
     /// The names in log entries that this agent has not applied, and that may be committed.
     pub fn names_ahead(&self) -> BTreeSet<DnsName> {
         let Some(log) = &self.0.log else { return BTreeSet::new() };
-        let applied = self.0.machine.progress().borrow().applied;
+        let applied = self.0.machine.progress().read(|progress| progress.applied);
         let entries = log.entries(applied + 1, u64::MAX, usize::MAX).unwrap_or_default();
         let payloads = entries.into_iter().filter_map(|entry| match entry.payload {
             EntryPayload::Normal(blob) => holdfast_wire::entry::decode(&blob.0).ok(),
@@ -367,8 +367,8 @@ impl Group {
     /// Reads the newest state that this member knows: its own, or the one that others reported.
     pub fn read_newest<T>(&self, read: impl Fn(&State) -> T) -> T {
         let place = |view: &View| (view.answers.generation, view.answers.index);
-        let own = place(&self.view().borrow());
-        let relayed = place(&self.0.relayed.borrow());
+        let own = place(&self.view().current());
+        let relayed = place(&self.0.relayed.current());
         let copied = (relayed > own).then(|| self.0.copied.read_at(relayed.1, &read));
         copied.flatten().unwrap_or_else(|| self.0.machine.read_state(&read))
     }
@@ -432,7 +432,7 @@ impl Group {
 
     /// The logic version in force, after the last entry that this agent applied.
     pub fn logic_version(&self) -> u32 {
-        self.view().borrow().answers.logic_version
+        self.view().current().answers.logic_version
     }
 
     /// The logic versions that this agent knows.
@@ -475,9 +475,9 @@ impl Group {
             return Err(stop::STOPPING.to_owned());
         }
         match &self.0.proposer {
-            Ok(proposer) => match self.0.machine.halted().borrow().as_ref() {
+            Ok(proposer) => match self.0.machine.halted().current() {
                 None => Ok(&proposer.raft),
-                Some(reason) => Err(reason.clone()),
+                Some(reason) => Err(reason),
             },
             Err(reason) => Err(reason.clone()),
         }

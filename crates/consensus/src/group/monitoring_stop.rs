@@ -10,8 +10,8 @@ use std::time::Duration;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use holdfast_types::AgentId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::peer::PeerAddress;
-use openraft::async_runtime::WatchReceiver as _;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -21,6 +21,7 @@ use crate::codec::{decode, encode};
 use crate::config::Storage;
 use crate::files::{checked, with_sum};
 use crate::network::{Link, READ_ENTRIES};
+use crate::raft_watch::RaftWatchExt as _;
 use crate::state_machine::{StateMachine, position};
 use crate::types::{LogId, Membership};
 
@@ -92,7 +93,7 @@ impl MonitoringStop {
     /// Waits until a majority votes for the stop, or a peer knows of one. `None` if there is none.
     async fn await_majority(&self, id: LogId, members: &Membership) -> Option<()> {
         let mut votes = BTreeSet::new();
-        if self.machine.monitoring_panics().borrow().vote == Some(id.index) {
+        if self.machine.monitoring_panics().read(|panics| panics.vote) == Some(id.index) {
             votes.insert(self.link.me.0);
         }
         let mut replies = FuturesUnordered::new();
@@ -134,7 +135,7 @@ impl MonitoringStop {
 
     /// Stores the agreement, and then lets the state machine continue.
     async fn record(&self, id: LogId) {
-        let mut agreed = self.machine.monitoring_panics().borrow().agreed.clone();
+        let mut agreed = self.machine.monitoring_panics().read(|panics| panics.agreed.clone());
         agreed.insert(position(id));
         let lines: Vec<_> =
             agreed.iter().map(|(index, term)| format!("{index} {term}\n")).collect();
@@ -158,14 +159,15 @@ impl MonitoringStop {
         let (metrics, mut progress) = (raft.metrics(), self.machine.progress());
         let mut panics = self.machine.monitoring_panics().subscribe();
         loop {
-            let last = panics.borrow_and_update().agreed.last().map(|(index, _)| *index);
-            let purged = metrics.borrow_watched().purged.map(|id| id.index);
+            let last =
+                panics.read_and_update(|panics| panics.agreed.last().map(|(index, _)| *index));
+            let purged = metrics.read(|metrics| metrics.purged).map(|id| id.index);
             let Some(index) = last.filter(|_| purged < last) else {
                 panics.changed().await.ok()?;
                 continue;
             };
             drop(progress.wait_for(|progress| progress.applied >= index).await.ok()?);
-            let snapshot = metrics.borrow_watched().snapshot.map(|id| id.index);
+            let snapshot = metrics.read(|metrics| metrics.snapshot).map(|id| id.index);
             if snapshot < last {
                 raft.trigger().snapshot().await.ok()?;
             } else {

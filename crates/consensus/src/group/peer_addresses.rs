@@ -17,6 +17,7 @@ use bytes::Bytes;
 use holdfast_state::cluster::membership::{Member, MembershipChange, shared_address};
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, PeerAddress, WireError};
 use openraft_rt::AsyncRuntime as _;
 use tokio::sync::watch;
@@ -54,10 +55,8 @@ impl AddressAnnouncer {
         let Some(listens) = self.link.listens.clone() else { return };
         let say = async {
             loop {
-                let pause = match &*self.status.borrow() {
-                    status if !status.quorum_ok => SAY_EVERY,
-                    _ => REMIND_EVERY,
-                };
+                let has_quorum = self.status.read(|status| status.quorum_ok);
+                let pause = if has_quorum { REMIND_EVERY } else { SAY_EVERY };
                 tokio::time::sleep(pause).await;
                 if self.is_due(&listens)
                     && let Some(twin) = self.say().await
@@ -70,16 +69,17 @@ impl AddressAnnouncer {
     }
 
     fn is_due(&self, listens: &ListenAddresses) -> bool {
-        let status = self.status.borrow();
-        let me = status.members.iter().find(|member| member.id == self.link.me);
-        let elsewhere = me.is_some_and(|me| me.address != listens.peer);
-        status.role != RaftRole::Stopped && me.is_some() && (elsewhere || !status.quorum_ok)
+        self.status.read(|status| {
+            let me = status.members.iter().find(|member| member.id == self.link.me);
+            let elsewhere = me.is_some_and(|me| me.address != listens.peer);
+            status.role != RaftRole::Stopped && me.is_some() && (elsewhere || !status.quorum_ok)
+        })
     }
 
     /// Tells all others; returns where another process runs on this member's directory, if one of them knows.
     async fn say(&self) -> Option<String> {
         let who = self.link.introduction();
-        let others = self.status.borrow().others(self.link.me);
+        let others = self.status.read(|status| status.others(self.link.me));
         let asks = others.iter().map(|peer| self.say_to(peer, &who));
         let answers = futures_util::future::join_all(asks).await;
         let replies = answers.iter().flatten();

@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use holdfast_state::{ActorKind, Command, Entry, Outcome};
 use holdfast_types::Timestamp;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::MAX_MESSAGE_BYTES;
 use metrics::Histogram;
 use openraft::ServerState;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader, RaftError};
 use openraft::vote::RaftLeaderId as _;
 use tokio::sync::{Semaphore, SemaphorePermit};
@@ -24,6 +24,7 @@ use super::batches::{Batches, Written};
 use super::clock::Stamper;
 use super::roles::Roles;
 use crate::codec::rpc::{Failure, FailureKind};
+use crate::raft_watch::RaftWatchExt as _;
 use crate::rt;
 use crate::state_machine::StateMachine;
 use crate::types::{Blob, Types};
@@ -61,18 +62,18 @@ impl Proposer {
     /// An entry ahead of that one could fail a service over before the warm-up has started.
     pub(crate) fn awaits_term(&self) -> bool {
         // The view lacks a `BeginTerm` that was rejected, and `begun_term` one that was committed late.
-        let applied = self.machine.view().borrow().term.map_or(0, |(term, _)| term);
+        let applied = self.machine.view().current().term.map_or(0, |(term, _)| term);
         let begun = applied.max(self.begun_term.load(Ordering::Relaxed));
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow_watched();
-        matches!(metrics.state, ServerState::Candidate | ServerState::Leader)
-            && begun < metrics.vote.leader_id().term()
+        self.raft.server_metrics().read(|metrics| {
+            matches!(metrics.state, ServerState::Candidate | ServerState::Leader)
+                && begun < metrics.vote.leader_id().term()
+        })
     }
 
     /// The time to stamp now.
     pub(crate) fn stamp(&self) -> Timestamp {
-        let term = self.raft.server_metrics().borrow_watched().vote.leader_id().term();
-        let group_time = self.machine.view().borrow().answers.at;
+        let term = self.raft.server_metrics().read(|metrics| metrics.vote.leader_id().term());
+        let group_time = self.machine.view().current().answers.at;
         self.stamper.stamp(term, group_time, self.machine.witnessed())
     }
 

@@ -20,8 +20,8 @@ use bytes::Bytes;
 use holdfast_state::{Actor, Command, Entry};
 use holdfast_types::logic_version::RECOVERY_KEEPS_MEMBERS;
 use holdfast_types::{AgentId, Generation, RequestId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, PeerRefusal, RefusalReason, WireError};
-use openraft::async_runtime::WatchReceiver as _;
 use tokio_util::sync::CancellationToken;
 
 use super::Group;
@@ -31,6 +31,7 @@ use crate::error::RecoverError;
 use crate::identity::is_retired;
 use crate::log_store::LogStore;
 use crate::network::IDENTIFY;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::recovery::Recovery;
 use crate::types::NodeRecord;
 
@@ -89,7 +90,7 @@ impl Group {
         let voters = members.iter().filter(|(.., voter)| *voter).count();
         check_quorum(&answers, usize::from(votes), voters)?;
         check_generation(&answers, self.generation())?;
-        let superseded_by = *self.0.link.generation.superseded_by().borrow();
+        let superseded_by = self.0.link.generation.superseded_by().current();
         if !order.lose_more {
             // The group may have members by now that this agent has never heard of.
             if let Some(by) = superseded_by {
@@ -105,7 +106,7 @@ impl Group {
             return Err(RecoverError::Recovered { id: survivor, name: node.name, generation });
         }
         let RecoveryOrder { request_id, actor, reason, .. } = order;
-        let group_time = self.view().borrow().answers.at;
+        let group_time = self.view().current().answers.at;
         let at = self.0.link.clocks.agreed(group_time);
         let former = self.generation().max(superseded_by.unwrap_or(0));
         let Generation(generation) = Generation::after(former, at, survivor);
@@ -191,15 +192,14 @@ impl Group {
     fn members_to_recover(
         &self,
     ) -> Result<(AgentId, Vec<(AgentId, NodeRecord, bool)>), RecoverError> {
-        let superseded = self.0.link.generation.superseded_by().borrow().is_some();
+        let superseded = self.0.link.generation.superseded_by().current().is_some();
         if !superseded && let Err(why) = self.raft() {
             return Err(RecoverError::Stopped(why));
         }
         let proposer =
             self.0.proposer.as_ref().map_err(|why| RecoverError::Stopped(why.clone()))?;
-        let metrics = proposer.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let membership = metrics.membership_config.membership();
+        let stored = proposer.raft.metrics().read(|metrics| metrics.membership_config.clone());
+        let membership = stored.membership();
         let votes = |id: &u64| membership.voter_ids().any(|voter| voter == *id);
         let members: Vec<_> =
             membership.nodes().map(|(id, node)| (AgentId(*id), node.clone(), votes(id))).collect();
@@ -212,7 +212,7 @@ impl Group {
 
     /// Whether another member stays in the recovered group.
     fn keeps(&self, Answer { node, voter, said, .. }: &Answer) -> bool {
-        let view = self.view().borrow().clone();
+        let view = self.view().current();
         let stays = match said {
             Ok(reply) => !reply.stopped() && [0, reply.directory()].contains(&node.directory),
             Err(_) => !voter && view.region_groups.keys().any(|one| one.as_str() == node.region),

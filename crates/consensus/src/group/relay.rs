@@ -23,6 +23,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use holdfast_state::{State, View};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{MessageKind, PeerAddress};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -112,10 +113,10 @@ impl Relay {
     /// nothing with the replica's state. Returns early if the leader falls silent again.
     async fn release_outdated_view(&self) {
         let place = |view: &View| (view.answers.generation, view.answers.index);
-        let relayed = place(&self.views.borrow());
+        let relayed = place(&self.views.current());
         let own = self.machine.view();
         let mut status = self.status.clone();
-        while place(&own.borrow()) < relayed {
+        while place(&own.current()) < relayed {
             if tokio::time::timeout(ASK_EVERY, status.wait_for(is_deaf)).await.is_ok() {
                 return;
             }
@@ -128,7 +129,7 @@ impl Relay {
     /// Follows all other members until the leader is heard. A dead member does not delay the
     /// others.
     async fn follow(&mut self) {
-        let stopped = self.status.borrow().role == RaftRole::Stopped;
+        let stopped = self.status.read(|status| status.role) == RaftRole::Stopped;
         let copy = Arc::new(Mutex::new(if stopped { self.nothing() } else { self.copy() }));
         *self.copied.0.lock() = Arc::downgrade(&copy);
         let (others, demand) = (self.others(), Demand::new());
@@ -139,7 +140,7 @@ impl Relay {
             std::future::pending::<()>().await;
         };
         let mut status = self.status.clone();
-        let generation = status.borrow().generation;
+        let generation = status.read(|status| status.generation);
         let heard = async {
             let changed = |status: &GroupStatus| {
                 !is_deaf(status)
@@ -169,7 +170,8 @@ impl Relay {
     }
 
     fn others(&self) -> Vec<PeerAddress> {
-        let (status, me) = (self.status.borrow(), self.link.me);
+        let status = self.status.current();
+        let me = self.link.me;
         if status.members.is_empty() {
             return self.peers.iter().filter(|peer| peer.id != me).cloned().collect();
         }
@@ -268,7 +270,9 @@ impl Relay {
     /// Locks the copy, and first brings it up to the replica's state.
     fn lock<'a>(&self, copy: &'a Mutex<Copy>) -> MutexGuard<'a, Copy> {
         let mut copy = copy.lock();
-        if copy.follows_own && copy.next <= self.machine.progress().borrow().applied {
+        if copy.follows_own
+            && copy.next <= self.machine.progress().read(|progress| progress.applied)
+        {
             *copy = Copy { panicked_at: copy.panicked_at, ..self.copy() };
         }
         copy
@@ -313,6 +317,8 @@ mod tests {
     use std::sync::Arc;
     use std::time::Duration;
 
+    use holdfast_watch::WatchExt as _;
+
     use super::{READ_ENTRIES, READ_SNAPSHOT, READ_STATE};
     use crate::testing_net::Cluster;
 
@@ -338,7 +344,7 @@ mod tests {
             relayed(&cluster, deaf, number as usize).await;
             assert_eq!(cluster.view(deaf).zones.len(), 1, "its replica waits for the leader");
         }
-        let copied = Arc::downgrade(&*cluster.group(deaf).relayed().borrow());
+        let copied = cluster.group(deaf).relayed().read(Arc::downgrade);
         cluster.net.heal();
         relayed(&cluster, deaf, 0).await;
         assert_eq!(
@@ -370,7 +376,7 @@ mod tests {
             relayed(&cluster, stopped, 60).await;
             cluster.declare(leader, 61).await;
             relayed(&cluster, stopped, 61).await;
-            let known = cluster.group(stopped).relayed().borrow().members.clone();
+            let known = cluster.group(stopped).relayed().current().members.clone();
             assert_eq!(known, cluster.view(leader).members);
             assert!(cluster.view(stopped).zones.len() <= 30, "its replica takes part in nothing");
         }

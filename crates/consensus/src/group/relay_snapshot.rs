@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{MAX_CHUNK_BYTES, PeerRefusal};
 use openraft::AsyncRuntime as _;
 use tokio::sync::{Mutex, Semaphore};
@@ -103,7 +104,7 @@ impl Group {
         let call: SnapshotPartCall = decode("request for the state", body).map_err(malformed)?;
         // The state of a member that has stopped may be the reason.
         self.raft().map_err(internal)?;
-        if self.0.machine.progress().borrow().applied < call.reach {
+        if self.0.machine.progress().read(|progress| progress.applied) < call.reach {
             return Err(internal("this member is also lagging"));
         }
         let mut offer = self.0.offer.0.lock().await;

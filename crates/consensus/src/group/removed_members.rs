@@ -19,6 +19,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::PeerAddress;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -53,7 +54,11 @@ impl RemovalNotifier {
         let tell = async {
             loop {
                 tokio::time::sleep(TELL_EVERY).await;
-                if self.status.borrow().quorum_ok { self.tell().await } else { self.ask().await }
+                if self.status.read(|status| status.quorum_ok) {
+                    self.tell().await
+                } else {
+                    self.ask().await
+                }
             }
         };
         self.stop.run_until_cancelled(tell).await;
@@ -108,7 +113,7 @@ pub(super) fn acquaintances(
 /// The group says that this member was removed.
 fn dismiss(link: &Link, machine: &StateMachine) {
     link.dismissed.now();
-    if machine.halted().borrow().is_none() {
+    if machine.halted().current().is_none() {
         machine.halt(format!(
             "agent {} was removed from the group; stop it, or move its data directory aside and let it join under a new \
              id: holdfast join (after a manual setup: holdfast cluster add)",
@@ -121,7 +126,7 @@ impl Group {
     /// Whether members of the group say that it goes on without this agent.
     pub fn is_dismissed(&self) -> bool {
         // One that still runs may be a member of the later generation, and asks for that.
-        self.0.link.dismissed.lately() && self.0.machine.halted().borrow().is_some()
+        self.0.link.dismissed.lately() && self.0.machine.halted().current().is_some()
     }
 
     /// The names of former members, as far as they are remembered.

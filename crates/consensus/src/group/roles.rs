@@ -3,12 +3,14 @@
 //! Raft's server metrics include the time of the last contact with the leader, so they change with
 //! every append. Waiting on them directly would wake every forwarded request each time.
 
+use holdfast_watch::WatchExt as _;
 use openraft::AsyncRuntime as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 
 use super::Raft;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::rt::Rt;
 use crate::types::Types;
 
@@ -21,11 +23,11 @@ pub(super) fn follow(raft: &Raft) -> Roles {
         ..metrics.clone()
     };
     let mut metrics = raft.server_metrics();
-    let (sender, roles) = watch::channel(without_contact(&metrics.borrow_and_update()));
+    let (sender, roles) = watch::channel(metrics.read_and_update(without_contact));
     drop(Rt::spawn(async move {
         while metrics.changed().await.is_ok() {
-            let current = without_contact(&metrics.borrow_and_update());
-            if current != *sender.borrow() {
+            let current = metrics.read_and_update(without_contact);
+            if current != sender.current() {
                 sender.send_replace(current);
             }
         }

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{PeerAddress, PeerRefusal, RefusalReason};
-use openraft::async_runtime::WatchReceiver as _;
 
 use super::peer_addresses::make_way;
 use super::{Group, Raft};
@@ -28,6 +28,7 @@ use crate::codec::rpc::{Call, IdentifyReply, PromiseRecord};
 use crate::config::{GroupConfig, Member};
 use crate::identity::retire;
 use crate::network::{IDENTIFY, Link};
+use crate::raft_watch::RaftWatchExt as _;
 use crate::state_machine::StateMachine;
 
 /// The time limit for the answers of the other members after a restart.
@@ -64,9 +65,8 @@ impl RollbackDetector {
     }
 
     fn others(&self) -> Vec<PeerAddress> {
-        let metrics = self.raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let nodes = metrics.membership_config.membership().nodes();
+        let stored = self.raft.metrics().read(|metrics| metrics.membership_config.clone());
+        let nodes = stored.membership().nodes();
         let members =
             nodes.map(|(id, node)| PeerAddress { id: AgentId(*id), address: node.address.clone() });
         let members: Vec<PeerAddress> = members.collect();
@@ -101,7 +101,7 @@ impl Group {
 
 /// Retires this member's directory for good, because it is an older copy.
 fn give_up(config: &GroupConfig, machine: &StateMachine) {
-    if machine.halted().borrow().is_some() {
+    if machine.halted().current().is_some() {
         return;
     }
     machine.halt(outdated(config.me.id));

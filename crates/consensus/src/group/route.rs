@@ -12,11 +12,11 @@ use bytes::Bytes;
 use holdfast_failover::writer_lease::LeaseHolder;
 use holdfast_state::{ActorKind, Command, Outcome};
 use holdfast_types::AgentId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::command::{self, Proposal};
 use holdfast_wire::outcome;
 use holdfast_wire::peer::{MessageKind, PeerAddress, RefusalReason, WireError};
 use openraft::ReadPolicy;
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::errors::{LinearizableReadError, RaftError};
 use tokio::time::Instant;
 
@@ -30,6 +30,7 @@ use crate::codec::rpc::{
 };
 use crate::codec::{decode, encode};
 use crate::error::Attempts;
+use crate::raft_watch::RaftWatchExt as _;
 
 /// The pause between two attempts.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -258,7 +259,7 @@ impl Group {
 
     /// Waits for a moment until a new group has the rules that a command needs.
     pub(super) async fn await_first_rules(&self, needed: u32) {
-        if *self.0.is_open.borrow() {
+        if self.0.is_open.current() {
             return;
         }
         let mut view = self.view();
@@ -350,9 +351,9 @@ fn unanswered(error: WireError) -> Failure {
 async fn succeeded(proposer: &Proposer, asked: AgentId) {
     // Raft's other metrics change with every entry, and would wake every request that is under way.
     let mut roles = proposer.roles.clone();
-    let known = roles.borrow().current_leader.map(AgentId);
+    let known = roles.read(|roles| roles.current_leader.map(AgentId));
     loop {
-        let leader = roles.borrow_and_update().current_leader.map(AgentId);
+        let leader = roles.read_and_update(|roles| roles.current_leader.map(AgentId));
         if leader != known && leader.is_some_and(|leader| leader != asked) {
             return;
         }
@@ -364,14 +365,14 @@ async fn succeeded(proposer: &Proposer, asked: AgentId) {
 }
 
 pub(crate) fn leader_of(raft: &Raft) -> Option<AgentId> {
-    raft.metrics().borrow_watched().current_leader.map(AgentId)
+    raft.metrics().read(|metrics| metrics.current_leader).map(AgentId)
 }
 
 pub(crate) fn address_of(raft: &Raft, agent: AgentId) -> Option<PeerAddress> {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let node = metrics.membership_config.get_node(&agent.0)?;
-    Some(PeerAddress { id: agent, address: node.address.clone() })
+    raft.metrics().read(|metrics| {
+        let node = metrics.membership_config.get_node(&agent.0)?;
+        Some(PeerAddress { id: agent, address: node.address.clone() })
+    })
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ use holdfast_state::access::credentials::CredentialChange;
 use holdfast_state::access::sealing::SealingChange;
 use holdfast_state::{Actor, ActorKind, Command};
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason, Sender};
 use openraft::vote::RaftLeaderId as _;
@@ -53,12 +54,13 @@ impl Group {
     }
 
     pub(super) fn name_of(&self, id: AgentId) -> Option<String> {
-        let status = self.0.status.borrow();
-        if status.members.is_empty() {
-            let configured = self.0.config.peers.iter().find(|member| member.id == id);
-            return configured.map(|member| member.name.clone());
-        }
-        status.members.iter().find(|member| member.id == id).map(|member| member.name.clone())
+        self.0.status.read(|status| {
+            if status.members.is_empty() {
+                let configured = self.0.config.peers.iter().find(|member| member.id == id);
+                return configured.map(|member| member.name.clone());
+            }
+            status.members.iter().find(|member| member.id == id).map(|member| member.name.clone())
+        })
     }
 }
 

@@ -20,9 +20,9 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use holdfast_state::audit::chain::Hash;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason, Sender, WireError};
 use holdfast_wire::{command, outcome};
-use openraft::async_runtime::WatchReceiver as _;
 use openraft::vote::RaftLeaderId as _;
 use parking_lot::Mutex;
 use tokio::sync::RwLockReadGuard;
@@ -38,6 +38,7 @@ use crate::codec::rpc::{
 };
 use crate::codec::{self, CodecError, decode, encode};
 use crate::network::{FAREWELL, IDENTIFY, READ_ENTRIES, READ_SNAPSHOT, READ_STATE, SUPERSEDED};
+use crate::raft_watch::RaftWatchExt as _;
 use crate::types::RaftSnapshot;
 
 /// The size limit of a received snapshot.
@@ -119,6 +120,11 @@ pub(super) fn malformed(error: CodecError) -> PeerRefusal {
 
 pub(super) fn internal(error: impl std::fmt::Display) -> PeerRefusal {
     PeerRefusal::new(RefusalReason::Internal, error.to_string())
+}
+
+/// The identifier of a member's data directory, as the membership records it.
+fn recorded_directory(raft: &Raft, member: AgentId) -> Option<u128> {
+    raft.metrics().read(|metrics| Some(metrics.membership_config.get_node(&member.0)?.directory))
 }
 
 impl Group {
@@ -211,7 +217,7 @@ impl Group {
         call: &Call,
     ) -> Result<Bytes, PeerRefusal> {
         let (from, body) = (message.from, &call.body);
-        let own_vote = || raft.metrics().borrow_watched().vote;
+        let own_vote = || raft.metrics().read(|metrics| metrics.vote);
         let bytes = match message.kind {
             MessageKind::Vote => {
                 let rpc = rpc::decode_vote_request(body, own_vote()).map_err(malformed)?;
@@ -316,20 +322,16 @@ impl Group {
     async fn identify(&self, message: &Message) -> Bytes {
         let twin = self.meet(message).await;
         let has_entered =
-            self.raft().is_ok() && self.view().borrow().answers.generation == self.generation();
-        let yours = self.raft().ok().and_then(|raft| {
-            let metrics = raft.metrics();
-            let metrics = metrics.borrow_watched();
-            metrics.membership_config.get_node(&message.from.0).map(|node| node.directory)
-        });
+            self.raft().is_ok() && self.view().current().answers.generation == self.generation();
+        let yours = self.raft().ok().and_then(|raft| recorded_directory(raft, message.from));
         let promise = self.0.link.promises.of(message.from);
         let promise = promise.map(|promise| PromiseRecord::new(message.from, promise));
         let reply = IdentifyReply::new(self.0.link.directory, yours, promise);
         let mut reply = reply.running(self.0.boot, twin);
         // Members measure round trips by this answer, so theirs must not wait for what is being applied.
-        let is_member = self.0.machine.view().borrow().members.contains(&message.from);
+        let is_member = self.0.machine.view().current().members.contains(&message.from);
         reply.former = !is_member && self.0.machine.is_former(message.from);
-        reply.applied = Some(self.0.machine.progress().borrow().applied);
+        reply.applied = Some(self.0.machine.progress().read(|progress| progress.applied));
         reply.has_entered = has_entered;
         reply.is_restarting = self.0.renewal.is_cancelled() || self.ready(message).is_err();
         reply.stall_ms = self.0.stalls.longest_ms();
@@ -406,9 +408,7 @@ impl Group {
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }
         let raft = self.raft().map_err(internal)?;
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
-        let known = metrics.membership_config.get_node(&from.0).map_or(0, |node| node.directory);
+        let known = recorded_directory(raft, from).unwrap_or(0);
         if known != 0 && call.from() != 0 && known != call.from() {
             let text = format!(
                 "agent {from} joined with a different data directory; a wiped member must join \
@@ -416,7 +416,6 @@ impl Group {
             );
             return Err(PeerRefusal::new(RefusalReason::Denied, text));
         }
-        drop(metrics);
         self.check_promises(from, &call)?;
         Ok(call)
     }

@@ -15,6 +15,7 @@ use futures_util::future::BoxFuture;
 use holdfast_state::{State, View};
 use holdfast_types::BootId;
 use holdfast_types::logic_version::LOG_JOURNAL;
+use holdfast_watch::WatchExt as _;
 use openraft::vote::RaftLeaderId as _;
 use openraft_rt::AsyncRuntime as _;
 use tokio::sync::{Semaphore, watch};
@@ -174,7 +175,7 @@ impl Group {
         let (network, sm) = (Network(link.clone()), machine.clone());
         let id = config.me.id.0;
         let raft = Raft::new(id, Arc::new(raft_config), network, log.clone(), sm).await;
-        let halted = machine.halted().borrow().clone();
+        let halted = machine.halted().current();
         let raft = match (raft, halted) {
             (Ok(raft), None) => Ok(raft),
             (_, Some(reason)) => Err(reason),
@@ -249,7 +250,7 @@ fn idle(
     let snapshots = SnapshotIo::Memory(MemoryDisk::default());
     let machine = StateMachine::new(config.group, seams.audit.clone(), snapshots);
     halt(&machine);
-    let reason = machine.halted().borrow().clone().unwrap_or_default();
+    let reason = machine.halted().current().unwrap_or_default();
     let Identity { boot, rules, .. } = identity;
     let parts = Parts { config, link, machine, log: None, unreadable, fresh: false, boot, rules };
     Ok(parts.assemble(Err(reason)))
@@ -668,7 +669,7 @@ mod tests {
             let started = cluster.try_start(cluster.config(3)).await;
             started.unwrap_or_else(|error| panic!("{what}: {error}"));
             let group = cluster.group(3);
-            let why = group.status().borrow().halted.clone();
+            let why = group.status().read(|status| status.halted.clone());
             let why = why.unwrap_or_else(|| panic!("{what}: it runs"));
             for told in
                 ["is damaged", "cluster remove 3", "move the data directory aside", "cluster add"]

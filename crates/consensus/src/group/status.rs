@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use holdfast_state::cluster::membership::MembershipChange;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::PeerAddress;
 use openraft::ServerState;
 use openraft::alias::WatchReceiverOf;
@@ -21,6 +22,7 @@ use super::{Heard, Raft};
 use crate::config::GroupConfig;
 use crate::log_store::LogStore;
 use crate::network::Link;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::state_machine::StateMachine;
 use crate::types::Types;
 
@@ -146,12 +148,12 @@ impl Reporter {
         let mut roles = self.roles.clone();
         let (mut quorum_at, mut alone) = (None, None);
         let mut halted = self.machine.halted();
-        if halted.borrow().is_some() {
+        if halted.current().is_some() {
             halted.mark_changed();
         }
         loop {
-            drop(roles.borrow_and_update());
-            let current = metrics.borrow_and_update().clone();
+            roles.mark_unchanged();
+            let current = metrics.read_and_update(Clone::clone);
             self.gate(&current);
             if let Some(log) = &self.log {
                 log.shed_old();
@@ -162,7 +164,7 @@ impl Reporter {
             }
             status.quorum_until = quorum_at.filter(|_| !status.quorum_ok);
             alone = self.warn_if_alone(&status, alone);
-            let is_stopped = self.machine.view().borrow().monitoring_stopped.is_some();
+            let is_stopped = self.machine.view().current().monitoring_stopped.is_some();
             crate::metrics::status(&self.config.group.to_string(), &status, is_stopped);
             self.status.send_if_modified(|published| {
                 let changed = *published != status;
@@ -240,10 +242,10 @@ impl Reporter {
     fn status_of(&self, metrics: &RaftMetrics<Types>) -> GroupStatus {
         let index = |id: &Option<crate::types::LogId>| id.as_ref().map_or(0, |id| id.index);
         // As published: the state itself is busy while it applies.
-        let progress = self.machine.progress().borrow().clone();
+        let progress = self.machine.progress().current();
         let leads = metrics.state == ServerState::Leader;
         let stopped = metrics.running_state.as_ref().err().map(ToString::to_string);
-        let halted = self.machine.halted().borrow().clone().or(stopped);
+        let halted = self.machine.halted().current().or(stopped);
         let role = match metrics.state {
             _ if halted.is_some() => RaftRole::Stopped,
             ServerState::Leader => RaftRole::Leader,

@@ -13,6 +13,7 @@ use holdfast_failover::decision::Cause;
 use holdfast_state::audit::chain::Record;
 use holdfast_state::log::event::Event;
 use holdfast_state::{Command, View};
+use holdfast_watch::ReceiverExt as _;
 use openraft::AsyncRuntime as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -45,13 +46,13 @@ pub(super) fn begin(
     mut urgent: watch::Receiver<()>,
     stop: CancellationToken,
 ) -> watch::Receiver<Arc<View>> {
-    let first = views.borrow_and_update().clone();
+    let first = views.current_and_update();
     let (sender, steady) = watch::channel(first);
     drop(Rt::spawn(async move {
         let pass_on = async {
             while views.changed().await.is_ok() {
                 urgent.mark_unchanged();
-                sender.send_replace(views.borrow_and_update().clone());
+                sender.send_replace(views.current_and_update());
                 throttle_view_updates(&views, &mut urgent).await;
             }
         };
@@ -99,7 +100,7 @@ mod tests {
         views.send_replace(view(1));
         steady.changed().await.expect("it goes on");
         assert_eq!(
-            (steady.borrow_and_update().answers.index, begun.elapsed()),
+            (steady.current_and_update().answers.index, begun.elapsed()),
             (1, Duration::ZERO)
         );
         for index in 2..=100 {
@@ -107,7 +108,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         steady.changed().await.expect("it goes on");
-        assert_eq!(steady.borrow_and_update().answers.index, 100, "those between are passed over");
+        assert_eq!(steady.current_and_update().answers.index, 100, "those between are passed over");
         assert!(begun.elapsed() >= PAUSE);
     }
 

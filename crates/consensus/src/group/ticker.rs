@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use holdfast_state::{Actor, Command};
 use holdfast_types::AgentId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::command::Proposal;
 use openraft::ServerState;
 use openraft::vote::RaftLeaderId as _;
@@ -65,32 +66,18 @@ impl Ticker {
 
     /// Waits until this agent leads; `None` when Raft is gone.
     async fn elected(&self) -> Option<u64> {
-        let mut metrics = self.proposer.roles.clone();
-        loop {
-            {
-                let metrics = metrics.borrow_and_update();
-                if metrics.state == ServerState::Leader {
-                    return Some(metrics.vote.leader_id().term());
-                }
-            }
-            metrics.changed().await.ok()?;
-        }
+        let mut roles = self.proposer.roles.clone();
+        let elected = roles.wait_for(|roles| roles.state == ServerState::Leader).await.ok()?;
+        Some(elected.vote.leader_id().term())
     }
 
     /// Waits until this agent no longer leads in `term`; returns `false` when Raft is gone.
     async fn deposed(&self, term: u64) -> bool {
-        let mut metrics = self.proposer.roles.clone();
-        loop {
-            {
-                let metrics = metrics.borrow_and_update();
-                if metrics.state != ServerState::Leader || metrics.vote.leader_id().term() != term {
-                    return true;
-                }
-            }
-            if metrics.changed().await.is_err() {
-                return false;
-            }
-        }
+        let mut roles = self.proposer.roles.clone();
+        let deposed = roles.wait_for(|roles| {
+            roles.state != ServerState::Leader || roles.vote.leader_id().term() != term
+        });
+        deposed.await.is_ok()
     }
 
     async fn lead(&self, term: u64) {
@@ -126,7 +113,7 @@ impl Ticker {
     async fn tick(&self) {
         let mut progress = self.proposer.machine.progress();
         loop {
-            let deadline = progress.borrow_and_update().deadline.clone();
+            let deadline = progress.read_and_update(|progress| progress.deadline.clone());
             let Some(deadline) = deadline else {
                 if progress.changed().await.is_err() {
                     return;
@@ -154,7 +141,7 @@ impl Ticker {
     /// Only ticks continue a sweep, so other entries do not put off a tick that stays due.
     async fn superseded(&self, progress: &mut watch::Receiver<Progress>, is_due: bool) -> bool {
         while progress.changed().await.is_ok() {
-            let next = progress.borrow().deadline.as_ref().map(|next| next.at);
+            let next = progress.read(|progress| progress.deadline.as_ref().map(|next| next.at));
             if !is_due || next.is_none_or(|at| at > self.proposer.stamp()) {
                 return true;
             }

@@ -34,6 +34,7 @@ use holdfast_state::cluster::membership::MembershipChange;
 use holdfast_state::log::family::CommandFamily;
 use holdfast_state::{Command, Deadline, OpinionChange, OpinionLog, Snapshot, State, View};
 use holdfast_types::{AgentId, GroupId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use openraft::EntryPayload;
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use parking_lot::{Mutex, MutexGuard};
@@ -217,7 +218,7 @@ impl StateMachine {
 
     /// As [`StateMachine::halt`], for a reason that may pass, such as a full disk.
     pub(crate) fn halt_for_now(&self, reason: String) {
-        let first = self.0.halted.borrow().is_none();
+        let first = self.0.halted.current().is_none();
         self.0.passing.store(first, Ordering::Release);
         self.halt(reason);
     }
@@ -230,7 +231,7 @@ impl StateMachine {
 
     /// Whether the group halted for a reason that people have to act on.
     pub(crate) fn halted_for_good(&self) -> bool {
-        self.0.halted.borrow().is_some() && !self.0.passing.load(Ordering::Acquire)
+        self.0.halted.current().is_some() && !self.0.passing.load(Ordering::Acquire)
     }
 
     /// Stops applying, for a reason that people have to act on; the first one stays.
@@ -255,8 +256,8 @@ impl StateMachine {
     }
 
     fn apply_entry(&self, entry: &RaftEntry, batch: &mut Batch) -> Result<Answer> {
-        if let Some(reason) = self.0.halted.borrow().as_ref() {
-            return Err(Error::other(reason.clone()));
+        if let Some(reason) = self.0.halted.current() {
+            return Err(Error::other(reason));
         }
         let (mut machine, mut command) = (self.lock(), None);
         let (begun, records) = (Instant::now(), batch.records.len());

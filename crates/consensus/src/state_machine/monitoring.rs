@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_state::{Applied, Entry, OpinionLog, State, View};
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 
 use super::{Machine, Panic, Stage, StateMachine, contain};
@@ -75,7 +76,7 @@ impl StateMachine {
     }
 
     pub(super) fn stop_monitoring_if_agreed(&self, state: &mut State, id: LogId) {
-        if self.0.monitoring_panics.borrow().agreed.contains(&position(id)) {
+        if self.0.monitoring_panics.read(|panics| panics.agreed.contains(&position(id))) {
             state.stop_monitoring(id.index);
         }
     }

@@ -1,6 +1,7 @@
 use std::io::{Read as _, Seek as _};
 
 use holdfast_types::{RequestId, ServiceId};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use openraft::EntryPayload;
 use openraft::entry::RaftEntry as _;
 
@@ -95,7 +96,7 @@ async fn what_the_log_held_at_start_tells_nothing_of_when_it_was_agreed_on() {
 async fn an_entry_that_is_not_understood_stops_the_group_and_leaves_the_view() {
     let (mut machine, _, _) = machine();
     apply(&mut machine, vec![normal(1, 1, &mutation(1))]).await.expect("applies");
-    let view = machine.view().borrow().clone();
+    let view = machine.view().current();
     let strange = RaftEntry::new(
         log_id(1, 3),
         EntryPayload::Normal(crate::types::Blob(Bytes::from_static(b"\xff"))),
@@ -103,13 +104,17 @@ async fn an_entry_that_is_not_understood_stops_the_group_and_leaves_the_view() {
     let good = normal(1, 2, &mutation(2));
     assert!(apply(&mut machine, vec![good, strange]).await.is_err());
 
-    let halted = machine.halted().borrow().clone().expect("it says so");
+    let halted = machine.halted().current().expect("it says so");
     assert!(halted.contains("index 3"), "{halted}");
-    assert_eq!(machine.progress().borrow().applied, 2, "what came before it is applied");
-    assert_ne!(machine.view().borrow().audit, view.audit);
+    assert_eq!(
+        machine.progress().read(|progress| progress.applied),
+        2,
+        "what came before it is applied"
+    );
+    assert_ne!(machine.view().current().audit, view.audit);
     let next = normal(1, 4, &mutation(4));
     assert!(apply(&mut machine, vec![next]).await.is_err(), "nothing is applied after it");
-    assert_eq!(machine.progress().borrow().applied, 2);
+    assert_eq!(machine.progress().read(|progress| progress.applied), 2);
 }
 
 #[tokio::test]
@@ -125,7 +130,7 @@ async fn a_group_that_only_follows_the_others_logs_no_error() {
     file.rewind().expect("it is a file");
     file.read_to_string(&mut text).expect("it is text");
     assert!(!text.contains("long to start") && text.contains("disk is full"), "{text}");
-    assert_eq!(follows.halted().borrow().as_deref(), Some("it takes long to start"));
+    assert_eq!(follows.halted().current().as_deref(), Some("it takes long to start"));
     assert!(!follows.halted_for_good(), "it ends by itself");
 }
 
@@ -136,15 +141,15 @@ async fn whoever_is_answered_can_read_before_those_who_watch_are_woken() {
     let mut batch = Batch::default();
     machine.apply_entry(&normal(1, 1, &mutation(1)), &mut batch).expect("applies");
     machine.publish(batch).expect("publishes");
-    assert_eq!((views.borrow().answers.index, progress.borrow().applied), (1, 1));
+    assert_eq!((views.current().answers.index, progress.read(|progress| progress.applied)), (1, 1));
     let woken = (views.has_changed().unwrap(), progress.has_changed().unwrap());
     assert_eq!(woken, (false, false), "they would hold the answer up");
 
     apply(&mut machine, vec![normal(1, 2, &mutation(2))]).await.expect("applies");
     let woken = (views.has_changed().unwrap(), progress.has_changed().unwrap());
     assert_eq!(woken, (true, true));
-    assert_eq!(views.borrow_and_update().answers.index, 2);
-    assert_eq!(progress.borrow_and_update().applied, 2);
+    assert_eq!(views.current_and_update().answers.index, 2);
+    assert_eq!(progress.read_and_update(|progress| progress.applied), 2);
 }
 
 #[tokio::test(start_paused = true)]
@@ -159,13 +164,13 @@ async fn a_slow_batch_is_published_between_its_entries_unless_the_log_held_them_
         machine.inherit(inherited);
         let (views, seen) = (&machine.view(), &Mutex::new(Vec::new()));
         let entries = futures_util::stream::iter(1..=4).then(|index| async move {
-            seen.lock().push(views.borrow().answers.index);
+            seen.lock().push(views.current().answers.index);
             tokio::time::advance(each).await;
             Ok((normal(1, index, &mutation(index)), None))
         });
         machine.apply(Box::pin(entries)).await.expect("applies");
         assert_eq!(*seen.lock(), expected);
-        assert_eq!(views.borrow().answers.index, 4);
+        assert_eq!(views.current().answers.index, 4);
     }
 }
 

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_failover::answers::Answers;
+use holdfast_watch::ReceiverExt as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -76,7 +77,7 @@ impl LastKnownGood {
         shutdown: CancellationToken,
     ) {
         while saved.changed().await.is_ok() {
-            let (file, view) = (self.clone(), Arc::clone(&saved.borrow_and_update()));
+            let (file, view) = (self.clone(), saved.current_and_update());
             let mut pause = interval(&view);
             if let Err(error) = blocking(move || file.save_copy(&view)).await {
                 tracing::warn!(error = %explained(&error), "cannot update the last-known-good copy for earlier releases");

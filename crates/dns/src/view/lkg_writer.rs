@@ -25,6 +25,7 @@ use std::time::Duration;
 use holdfast_failover::answers::Answers;
 use holdfast_types::GroupId;
 use holdfast_types::logic_version::ANSWER_JOURNAL;
+use holdfast_watch::WatchExt as _;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -89,7 +90,9 @@ impl OnDisk {
     /// The time for which a newer view than the file's has been served. Zero if the file is up to
     /// date.
     pub fn behind(&self) -> Duration {
-        let own = self.status.borrow().behind.map_or(Duration::ZERO, |since| since.elapsed());
+        let own = self
+            .status
+            .read(|status| status.behind.map_or(Duration::ZERO, |since| since.elapsed()));
         self.others().iter().map(Self::behind).fold(own, Duration::max)
     }
 
@@ -100,7 +103,7 @@ impl OnDisk {
 
     /// The error of the last write, if it failed.
     pub fn failure(&self) -> Option<String> {
-        let own = self.status.borrow().failure.clone();
+        let own = self.status.read(|status| status.failure.clone());
         own.or_else(|| self.others().iter().find_map(Self::failure))
     }
 
@@ -110,7 +113,7 @@ impl OnDisk {
     }
 
     fn others(&self) -> Vec<Self> {
-        let all = self.lanes.as_ref().map(|lanes| lanes.borrow().clone());
+        let all = self.lanes.as_ref().map(|lanes| lanes.current());
         all.unwrap_or_default().into_values().collect()
     }
 
@@ -289,7 +292,7 @@ impl LkgWriter {
             Ok(()) => {
                 self.written = Some((newest.position(), Arc::clone(newest.agreed())));
                 let written = match self.compact_at {
-                    Some(_) => self.status.borrow().written,
+                    Some(_) => self.status.read(|status| status.written),
                     None => Some(newest.position()),
                 };
                 self.status.send_replace(LkgStatus { written, ..LkgStatus::default() });

@@ -79,7 +79,7 @@ impl Presigner {
         Box::pin(async move {
             let mut changes = self.source.whole_changes();
             while !shutdown.is_cancelled() {
-                changes.borrow_and_update();
+                changes.mark_unchanged();
                 if self.work() {
                     tokio::task::yield_now().await;
                     continue;

@@ -37,6 +37,7 @@ use holdfast_failover::input::FailoverView;
 use holdfast_failover::status::ServiceStatus;
 use holdfast_types::seam::Clock;
 use holdfast_types::{DnsName, GroupId, ServiceId, SharedMap};
+use holdfast_watch::ReceiverExt as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -393,7 +394,7 @@ impl Publisher {
     ) {
         let mut published: Arc<Answers> = Arc::default();
         loop {
-            let view = Arc::clone(&views.borrow_and_update());
+            let view = views.current_and_update();
             // A state that has applied nothing has nothing to say; what was restored from disk stays.
             if view.answers().index > 0 {
                 // For a few names, another thread would cost more than the work.

@@ -14,6 +14,7 @@ use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock;
 use holdfast_types::spec::{Denial, KeyAlgorithm};
 use holdfast_types::zone::signing::{SigningChange, ZoneKey};
+use holdfast_watch::WatchExt as _;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusRecorder};
 
 use crate::fixture::{decode, exchange, tcp, udp};
@@ -58,7 +59,8 @@ impl PresignedServer {
     /// Signs until nothing is left.
     fn sign(&mut self) {
         while self.presigner.work() {}
-        let done = self.source.presigned().borrow().map(|position| position.index);
+        let done =
+            self.source.presigned().read(|presigned| presigned.map(|position| position.index));
         let served = self.source.current().map(|current| current.position().index);
         assert_eq!(done, served);
     }

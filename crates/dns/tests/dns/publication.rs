@@ -8,6 +8,7 @@ use hickory_proto::rr::RecordType;
 use holdfast_dns::{AnswersSource, PublishOutcome, ReplySettings, Responder, channel};
 use holdfast_failover::answers::Answers;
 use holdfast_state::View;
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -99,7 +100,10 @@ fn racing_publishers_never_turn_the_view_back() {
             thread::yield_now();
         }
     });
-    assert_eq!(source.changes().borrow().map(|position| position.index), Some(VIEWS));
+    assert_eq!(
+        source.changes().read(|changes| changes.map(|position| position.index)),
+        Some(VIEWS)
+    );
 }
 
 #[tokio::test]

@@ -14,6 +14,7 @@ use data_encoding::BASE64;
 use holdfast_agent::SystemClock;
 use holdfast_types::Timestamp;
 use holdfast_types::seam::Clock as _;
+use holdfast_watch::WatchExt as _;
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
 use hyper::{HeaderMap, Request, Response, StatusCode};
@@ -94,7 +95,7 @@ impl Inbox {
 
     /// Returns the last notification to a receiver.
     pub(crate) fn last(&self, receiver: &str) -> Option<Arrival> {
-        self.door.taken.borrow().last.get(receiver).cloned()
+        self.door.taken.read(|taken| taken.last.get(receiver).cloned())
     }
 
     /// Waits until the last notification to a receiver is an event of this type.
@@ -114,7 +115,7 @@ impl Inbox {
             Ok(Err(_)) | Err(_) => None,
         };
         heard.with_context(|| {
-            let refused = self.door.taken.borrow().refused.clone();
+            let refused = self.door.taken.read(|taken| taken.refused.clone());
             let refused = refused.map(|why| format!("; it refused a request: {why}"));
             let refused = refused.unwrap_or_default();
             format!("the receiver {receiver} got no {event} within {limit:?}{refused}")

@@ -27,6 +27,7 @@ use std::time::Duration;
 use hickory_proto::rr::RecordType;
 use holdfast_types::DnsName;
 use holdfast_types::seam::Clock;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -141,7 +142,7 @@ impl Names {
     /// The cached addresses of all names.
     fn all(&self) -> Vec<(DnsName, CachedName)> {
         let all = self.known.lock();
-        all.iter().map(|(name, entry)| (name.clone(), entry.borrow().clone())).collect()
+        all.iter().map(|(name, entry)| (name.clone(), entry.current())).collect()
     }
 
     fn sources(&self) -> Arc<Sources> {
@@ -162,20 +163,20 @@ impl Names {
         let begun = Instant::now();
         let entry = self.entry(name, begun);
         if let Some(listed) = sources.listed(name) {
-            return Ok(in_order(&listed, entry.borrow().preferred));
+            return Ok(in_order(&listed, entry.read(|entry| entry.preferred)));
         }
         if entry.send_if_modified(|known| known.begin(begun)) {
             tokio::spawn(self.clone().look_up(name.clone(), sources, entry.clone()));
         }
         let mut news = entry.subscribe();
         loop {
-            let wait = news.borrow_and_update().wait(begun, limit);
+            let wait = news.read_and_update(|news| news.wait(begun, limit));
             let Some(until) = wait else { break };
             if timeout_at(until, news.changed()).await.is_err() {
                 break;
             }
         }
-        entry.borrow().outcome(Instant::now())
+        entry.read(|entry| entry.outcome(Instant::now()))
     }
 
     /// Like [`Self::addresses`], but also waits for the first answer about the chosen family.
@@ -199,17 +200,18 @@ impl Names {
             known.asking.is_none() || family.answered.is_some() || family.trouble.is_some()
         };
         drop(timeout_at(begun + limit, news.wait_for(has_result)).await);
-        let known = news.borrow();
-        let family = known.entry_for_family(choice);
-        let is_answered =
-            family.answered.is_some() && family.trouble.is_none() && !known.from_before;
-        let now = Instant::now();
-        if choice.is_required && !is_answered && !family.is_usable(now) {
-            let why =
-                format!("the resolvers did not answer the {} query for {name}", choice.label());
-            return Err(Missing::Unclear(why));
-        }
-        known.outcome(now)
+        news.read(|known| {
+            let family = known.entry_for_family(choice);
+            let is_answered =
+                family.answered.is_some() && family.trouble.is_none() && !known.from_before;
+            let now = Instant::now();
+            if choice.is_required && !is_answered && !family.is_usable(now) {
+                let why =
+                    format!("the resolvers did not answer the {} query for {name}", choice.label());
+                return Err(Missing::Unclear(why));
+            }
+            known.outcome(now)
+        })
     }
 
     /// Returns the addresses of a name, or none if the last lookup did not confirm them.
@@ -221,17 +223,18 @@ impl Names {
         }
         let entry = self.entry(name, Instant::now());
         let Ok(_) = self.addresses(name, PATIENCE).await else { return Vec::new() };
-        let known = entry.borrow();
-        // Half an answer would withdraw the other family, but some resolvers never answer for AAAA.
-        let awaits_v6 = known.v6.answered.is_none()
-            && known.v6.trouble.is_none()
-            && known.asking.is_some_and(|begun| begun.elapsed() < SHORTEST_FRESH);
-        let is_confirmed = !known.from_before
-            && known.gone_since.is_none()
-            && known.v4.answered.is_some()
-            && known.v4.trouble.is_none()
-            && !awaits_v6;
-        if is_confirmed { known.sorted() } else { Vec::new() }
+        entry.read(|known| {
+            // Half an answer would withdraw the other family, but some resolvers never answer for AAAA.
+            let awaits_v6 = known.v6.answered.is_none()
+                && known.v6.trouble.is_none()
+                && known.asking.is_some_and(|begun| begun.elapsed() < SHORTEST_FRESH);
+            let is_confirmed = !known.from_before
+                && known.gone_since.is_none()
+                && known.v4.answered.is_some()
+                && known.v4.trouble.is_none()
+                && !awaits_v6;
+            if is_confirmed { known.sorted() } else { Vec::new() }
+        })
     }
 
     /// Records the address that accepted a connection, so that it is tried first from then on.
@@ -252,7 +255,7 @@ impl Names {
             return entry.clone();
         }
         if all.len() >= MAX_NAMES {
-            all.retain(|_, entry| now - entry.borrow().used < LAST_KNOWN);
+            all.retain(|_, entry| now - entry.read(|entry| entry.used) < LAST_KNOWN);
         }
         let entry = Arc::new(watch::Sender::new(CachedName::new(now)));
         all.insert(name.clone(), entry.clone());
@@ -266,12 +269,12 @@ impl Names {
         entry: Arc<watch::Sender<CachedName>>,
     ) {
         let late = || ResolverAnswer::Unclear("the resolvers do not answer in time".to_owned());
-        let before = entry.borrow().sorted();
+        let before = entry.read(|entry| entry.sorted());
         let answers = timeout(LONGEST, self.ask(&name, &sources, &entry)).await;
         let answers = answers.unwrap_or_else(|_| [late(), late()]);
         entry.send_modify(|known| known.end(answers, Instant::now()));
         if let Some(kept) = &self.kept {
-            kept.note(&self, before != entry.borrow().sorted());
+            kept.note(&self, before != entry.read(|entry| entry.sorted()));
         }
     }
 

@@ -11,6 +11,7 @@ use holdfast_failover::sample::{AbstentionKind, Finding};
 use holdfast_testkit::TestClock;
 use holdfast_types::spec::{Address, Check, CheckFamily, CheckKind, Endpoint, TcpCheck};
 use holdfast_types::{CheckName, EndpointName, ServiceId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::net::{TcpListener, UdpSocket};
 
 use super::*;
@@ -306,7 +307,7 @@ async fn one_family_does_not_wait_for_the_other() {
     let names = asking(&[&resolver]);
     let begun = Instant::now();
     assert_eq!(found(&names, AMPLE).await.as_deref(), Ok("192.0.2.1"));
-    assert!(names.known.lock()[&name("web.test")].borrow().asking.is_some());
+    assert!(names.known.lock()[&name("web.test")].read(|known| known.asking.is_some()));
     assert!(begun.elapsed() < AMPLE / 2, "{:?}", begun.elapsed());
 }
 

@@ -8,6 +8,7 @@ mod relays;
 use std::sync::Arc;
 
 use holdfast_types::DnsName;
+use holdfast_watch::WatchExt as _;
 use proptest::prelude::*;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
@@ -107,7 +108,7 @@ impl Leader {
 
     /// Starts the next leader, and leaves this one running.
     fn successor(&self, memory: &Memory) -> Self {
-        let mut desired = self.desired.borrow().clone();
+        let mut desired = self.desired.current();
         desired.position.index += 1;
         Self::start(memory, &json!({}), desired)
     }
@@ -117,7 +118,7 @@ impl Leader {
     }
 
     fn status(&self) -> Status {
-        self.status.borrow().clone()
+        self.status.current()
     }
 
     fn note(&self, label: &str) -> (NameState, String) {

@@ -341,6 +341,7 @@ mod tests {
     use bytes::Bytes;
     use futures_util::future::BoxFuture;
     use holdfast_types::{AgentId, GroupId};
+    use holdfast_watch::WatchExt as _;
     use tokio::sync::mpsc;
     use tokio::task::JoinHandle;
     use tonic::transport::{Channel, Endpoint};
@@ -532,7 +533,7 @@ mod tests {
         let given_back =
             async { while second.call(message(MessageKind::Propose, "at once")).await.is_err() {} };
         tokio::time::timeout(PATIENCE, given_back).await.expect("who leaves gives places back");
-        assert_eq!(*served.handler.inside.borrow(), MAX_ASKED);
+        assert_eq!(served.handler.inside.current(), MAX_ASKED);
     }
 
     #[tokio::test]
@@ -547,6 +548,6 @@ mod tests {
         }
         let answer = conversation.call(message(propose, "at once")).await;
         assert_eq!(answer, Ok(Bytes::from("at once")));
-        assert_eq!(*served.handler.answered.borrow(), 1);
+        assert_eq!(served.handler.answered.current(), 1);
     }
 }

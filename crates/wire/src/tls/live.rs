@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use futures_util::{Stream, StreamExt as _};
 use holdfast_state::access::revocation_list::{RevocationList, RevocationRule};
+use holdfast_watch::WatchExt as _;
 use rustls::ServerConfig;
 use rustls::server::Acceptor;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -115,12 +116,12 @@ impl LiveTls {
     ///
     /// Connections to other agents stay, unless one of them showed such a certificate.
     pub fn enforce_revocations(&self, list: RevocationList) {
-        if *self.trust.borrow().revoked == list {
+        if self.trust.read(|trust| *trust.revoked == list) {
             return;
         }
         self.trust.send_modify(|trust| {
             trust.revoked = Arc::new(list);
-            let verifier = self.client.borrow().verifier.clone();
+            let verifier = self.client.read(|client| client.verifier.clone());
             if verifier.is_some_and(|verifier| verifier.revoke(trust.revoked.clone())) {
                 self.client.send_replace(Dialler::of(trust));
             }
@@ -129,12 +130,12 @@ impl LiveTls {
 
     /// The serials that are refused.
     pub fn revoked(&self) -> Arc<BTreeSet<String>> {
-        Arc::new(self.trust.borrow().revoked.serials().clone())
+        Arc::new(self.trust.read(|trust| trust.revoked.serials().clone()))
     }
 
     /// What is in use.
     pub fn material(&self) -> TlsMaterial {
-        self.trust.borrow().material.clone()
+        self.trust.read(|trust| trust.material.clone())
     }
 
     /// For servers.
@@ -157,7 +158,7 @@ impl LiveTls {
 impl ClientTls {
     /// What a new connection is made with.
     pub(crate) fn current(&self) -> Arc<Dialler> {
-        self.0.borrow().clone()
+        self.0.current()
     }
 }
 
@@ -207,27 +208,28 @@ impl ServerTls {
     /// What is in use, if it comes from a [`LiveTls`].
     pub fn material(&self) -> Option<TlsMaterial> {
         let Source::Live(trust, _) = &self.source else { return None };
-        Some(trust.borrow().material.clone())
+        Some(trust.read(|trust| trust.material.clone()))
     }
 
     /// Has an endpoint connect with this server's certificate and trust; `None` unless these come from a [`LiveTls`].
     pub fn dial(&self, endpoint: Endpoint) -> Option<Endpoint> {
         let Source::Live(trust, _) = &self.source else { return None };
-        let dialler = Dialler::of(&trust.borrow());
+        let dialler = trust.read(Dialler::of);
         dialler.secure(endpoint).ok()
     }
 
     /// The users and workloads that have connected.
     pub fn clients(&self) -> Vec<SeenClient> {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };
-        let material = trust.borrow().material.clone();
+        let material = trust.read(|trust| trust.material.clone());
         seen.clients(material.authorities())
     }
 
     /// This server's certificate, and those that users and workloads have presented to it.
     pub fn seen_certificates(&self) -> Vec<SeenCertificate> {
         let Source::Live(trust, seen) = &self.source else { return Vec::new() };
-        let own = CertificateFacts::all_in(&trust.borrow().material.cert_pem, "the certificate");
+        let material = trust.read(|trust| trust.material.clone());
+        let own = CertificateFacts::all_in(&material.cert_pem, "the certificate");
         let own = own.map(|chain| SeenCertificate { chain: chain.into(), used: Instant::now() });
         own.into_iter().chain(seen.seen_certificates()).collect()
     }
@@ -235,7 +237,7 @@ impl ServerTls {
     /// Notes which of this server's CAs a client trusts, by their fingerprints.
     pub fn record_trusted_cas(&self, serial: &str, fingerprints: &[String]) {
         let Source::Live(trust, seen) = &self.source else { return };
-        let material = trust.borrow().material.clone();
+        let material = trust.read(|trust| trust.material.clone());
         let own = material.authorities().iter().map(|ca| ca.fingerprint.to_string());
         seen.record_trusted_cas(serial, own.filter(|ca| fingerprints.contains(ca)).collect());
     }
@@ -243,12 +245,12 @@ impl ServerTls {
     /// Whether this certificate is revoked by its serial, its key or its holder.
     pub fn is_certificate_revoked(&self, certificate: &CertificateFacts) -> bool {
         let Source::Live(trust, _) = &self.source else { return false };
-        trust.borrow().revoked.covers(certificate.id())
+        trust.read(|trust| trust.revoked.covers(certificate.id()))
     }
 
     /// Whether this serial is revoked individually. Access checks need [`Self::is_certificate_revoked`].
     pub fn has_revoked(&self, serial: &str) -> bool {
-        matches!(&self.source, Source::Live(trust, _) if trust.borrow().revoked.serials().contains(serial))
+        matches!(&self.source, Source::Live(trust, _) if trust.read(|trust| trust.revoked.serials().contains(serial)))
     }
 
     /// The connections that come in and complete a handshake, in the order in which they do. Each shows what is in use
@@ -292,12 +294,12 @@ impl ServerTls {
         let (trust, seen) = match self.source {
             Source::Live(trust, seen) => (trust, seen),
             Source::Plain(config) => {
-                let config = config.borrow().clone();
+                let config = config.current();
                 let stream = timeout_at(until, start.into_stream(config)).await.ok()?.ok()?;
                 return Some(Secured::lasting(stream));
             }
         };
-        let material = trust.borrow().material.clone();
+        let material = trust.read(|trust| trust.material.clone());
         let joins = start
             .client_hello()
             .alpn()

@@ -15,6 +15,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 use holdfast_state::access::revocation_list::RevocationList;
 use holdfast_types::Timestamp;
+use holdfast_watch::WatchExt as _;
 use parking_lot::Mutex;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -73,7 +74,7 @@ impl<IO> Secured<IO> {
         let at = UnixTime::now();
         let intermediates = chain[1..].iter().filter_map(|der| CertificateFacts::of(der));
         let presented = std::iter::once(facts.clone()).chain(intermediates).take(MAX_CHAIN_LENGTH);
-        let is_revoked = trust.borrow().revoked.covers(facts.id());
+        let is_revoked = trust.read(|trust| trust.revoked.covers(facts.id()));
         let token = match is_revoked {
             true => None,
             false => seen.note(presented.collect(), Timestamp(at.as_secs() * 1000)),

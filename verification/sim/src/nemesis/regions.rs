@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use holdfast_state::cluster::membership::MembershipChange;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use super::{Nemesis, struck};
@@ -75,7 +76,7 @@ impl Nemesis {
         let (stage, agent) = (self.stage.clone(), struck(&self.stage, whom));
         let region = stage.region_of(agent).cloned().ok_or("the run has no regions")?;
         // Others know of its promises once they have heard it.
-        let hears = |live: &Live| live.group.status().borrow().quorum_ok;
+        let hears = |live: &Live| live.group.status().read(|status| status.quorum_ok);
         for group in [&stage, &region] {
             group.until_all("every agent hears a leader", FOLLOWING, hears).await?;
         }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use holdfast_failover::writer_lease::{LeaseHolder, held_for};
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep};
 
 use super::{MOVE, Writers, answered, move_among, set_lease};
@@ -112,7 +113,7 @@ impl Writers {
     async fn hand_over(&self, leader: &Live, successor: AgentId) -> Result<(), String> {
         leader.group.yield_to(successor).await;
         let is_settled = |live: &Live| {
-            let known = live.group.status().borrow().leader;
+            let known = live.group.status().read(|status| status.leader);
             known.is_some() && known == self.stage.leader()
         };
         // Statuses follow Raft with a delay.

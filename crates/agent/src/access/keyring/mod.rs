@@ -21,6 +21,7 @@ use holdfast_state::access::sealing::SealingChange;
 use holdfast_state::{Actor, ActorKind, Command, View};
 use holdfast_types::logic_version::SEALING_KEY_ROTATION;
 use holdfast_types::sealed::SealingKeyId;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -120,7 +121,7 @@ impl Keyring {
     async fn follow_choice(&self) {
         let mut views = self.group.view();
         loop {
-            let chosen = views.borrow_and_update().sealing.key;
+            let chosen = views.current_and_update().sealing.key;
             self.keys.choose(chosen);
             if views.changed().await.is_err() {
                 return;
@@ -181,7 +182,7 @@ impl Keyring {
         let Ok(Some(region)) = timeout(PATIENCE, self.region.current_view()).await else {
             return (new.and(before, &gone), None);
         };
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         let under = [view.sealed_under(), region.sealed_under()];
         gone.retain(|id| {
             under.iter().any(|it| it.contains_key(id)) || view.sealing.key == Some(*id)
@@ -190,7 +191,7 @@ impl Keyring {
     }
 
     async fn report(&self, keys: Vec<SealingKeyId>) {
-        let (agent, view) = (self.config.node.id, self.group.view().borrow().clone());
+        let (agent, view) = (self.config.node.id, self.group.view().current());
         let is_heard =
             view.answers.logic_version >= SEALING_KEY_ROTATION && view.agents.contains_key(&agent);
         if !is_heard || view.sealing.held_by(agent) == keys {

@@ -19,6 +19,7 @@ use holdfast_consensus::Group;
 use holdfast_state::audit::retention::{Retention, RetentionReport};
 use holdfast_state::{Actor, Command};
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 
 use self::pruning::Pruner;
 use self::siem_client::SiemClient;
@@ -36,7 +37,7 @@ impl Chain {
     /// Returns the retention, if this agent leads a group that knows of it.
     fn led(&self) -> Option<Arc<Retention>> {
         let leads = is_leader(&self.group);
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         let report = Command::ReportRetention(RetentionReport::Problem(String::new()));
         (leads && report.needed_version() <= view.answers.logic_version)
             .then(|| view.retention.clone())

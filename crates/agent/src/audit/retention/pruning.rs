@@ -14,6 +14,7 @@ use holdfast_state::audit::retention::{
     LegalHold, Pruning, Retention, RetentionClass, RetentionReport,
 };
 use holdfast_types::{ResourceName, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep};
 
 use super::Chain;
@@ -99,7 +100,7 @@ impl Pruner {
 
     fn global_holds(&self) -> Vec<LegalHold> {
         let Some(global) = &self.global else { return Vec::new() };
-        let view = global.view().borrow().clone();
+        let view = global.view().current();
         view.retention.holds.clone()
     }
 

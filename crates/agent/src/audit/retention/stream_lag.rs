@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 
 use super::Chain;
@@ -20,7 +21,7 @@ pub(super) async fn measure(chain: &Chain) {
     let mut shown: Vec<String> = Vec::new();
     loop {
         sleep(EVERY).await;
-        let view = chain.group.view().borrow().clone();
+        let view = chain.group.view().current();
         // A stream that was forgotten is not behind.
         let mut lags: BTreeMap<String, (u64, Duration)> =
             shown.drain(..).map(|name| (name, Default::default())).collect();

@@ -27,6 +27,7 @@ use holdfast_state::backup::ledger::{
 };
 use holdfast_state::{Actor, ActorKind, Command, Outcome, View};
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
@@ -120,7 +121,7 @@ async fn run(
 
 impl BackupRecorder {
     fn view(&self) -> Arc<View> {
-        self.group.view().borrow().clone()
+        self.group.view().current()
     }
 
     fn schedule_in<'a>(&self, view: &'a View) -> Option<&'a BackupSchedule> {
@@ -211,7 +212,7 @@ impl BackupScheduler {
     /// Returns the work for which this agent has waited long enough.
     fn due(&self, view: &View, memory: &mut SchedulerState) -> Option<BackupWork> {
         let (ledger, me, now) = (&view.backups, self.voice.name.as_str(), self.voice.group.time());
-        let status = self.voice.group.status().borrow().clone();
+        let status = self.voice.group.status().current();
         let is_taken = ledger.claim.as_ref().is_some_and(|it| it.agent != me && it.until > now);
         let is_open = |work: &BackupWork| {
             let is_able = match work {

@@ -87,7 +87,7 @@ impl Stage {
     }
 
     fn view(&self) -> Arc<View> {
-        self.views.borrow().clone()
+        self.views.current()
     }
 
     fn epoch(&self) -> Epoch {

@@ -23,6 +23,7 @@ use holdfast_types::seam::Entropy as _;
 use holdfast_types::spec::Address;
 use holdfast_types::spec::RecordData;
 use holdfast_types::{DnsName, ServiceId};
+use holdfast_watch::WatchExt as _;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -92,7 +93,7 @@ impl OfflineHandler {
     }
 
     async fn has_quorum(&self) -> bool {
-        let hears = self.group.status().borrow().quorum_ok;
+        let hears = self.group.status().read(|status| status.quorum_ok);
         let patience = QUORUM_PATIENCE + self.group.leeway();
         hears && matches!(timeout(patience, self.group.read_index()).await, Ok(Ok(_)))
     }
@@ -106,7 +107,7 @@ impl OfflineHandler {
             standing: Vec::new(),
             serials: SerialsByZone::new(),
         });
-        let hears = self.group.status().borrow().quorum_ok;
+        let hears = self.group.status().read(|status| status.quorum_ok);
         hears
             && self
                 .group

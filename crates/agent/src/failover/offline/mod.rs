@@ -30,6 +30,7 @@ use holdfast_consensus::GroupScope;
 use holdfast_dns::Publisher;
 use holdfast_state::failover::offline_override::{OfflineMarks, StandingOrder};
 use holdfast_types::seam::{Clock, Entropy as _};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::offline_key::OfflinePublicKey;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -147,7 +148,7 @@ impl Offline {
     }
 
     fn kept(&self) -> LedgerState {
-        self.kept.borrow().clone()
+        self.kept.current()
     }
 
     fn bearings<'a>(&'a self, kept: &'a LedgerState) -> ValidityInputs<'a> {

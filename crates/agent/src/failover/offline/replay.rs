@@ -11,6 +11,7 @@ use std::time::Duration;
 use holdfast_dns::beside_other_tasks;
 use holdfast_state::audit::spool::SpoolReplay;
 use holdfast_state::{Actor, Command, View};
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -127,7 +128,7 @@ impl OfflineHandler {
     async fn keep_replaying(&self) {
         loop {
             self.await_work().await;
-            let has_quorum = self.group.status().borrow().quorum_ok;
+            let has_quorum = self.group.status().read(|status| status.quorum_ok);
             let Some(replay) = has_quorum.then(|| self.next_replay()).flatten() else {
                 sleep(LOOK_EVERY).await;
                 continue;

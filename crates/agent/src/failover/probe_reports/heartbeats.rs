@@ -33,6 +33,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::AgentId;
 use holdfast_types::spec::CheckKind;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::agent::encode_heartbeat_health;
 use holdfast_wire::peer::{MessageKind, PeerRefusal, RefusalReason, WireError};
 use parking_lot::{Mutex, MutexGuard};
@@ -95,10 +96,7 @@ impl Heartbeats {
         let mut status = self.group.status();
         let until = Instant::now() + ELECTION;
         loop {
-            let asked = {
-                let now = status.borrow_and_update();
-                (now.leader, now.term)
-            };
+            let asked = status.read_and_update(|now| (now.leader, now.term));
             let Err(failure) = self.deliver(asked.0, &targets, is_failing).await else {
                 return Ok(());
             };
@@ -106,7 +104,8 @@ impl Heartbeats {
                 |now: &GroupStatus| now.leader.is_some() && (now.leader, now.term) != asked;
             let next = tokio::time::timeout_at(until, status.wait_for(is_next));
             if is_final(&failure) || !next.await.is_ok_and(|next| next.is_ok()) {
-                let cut_off = is_stranger_to(&failure) || !self.group.status().borrow().quorum_ok;
+                let cut_off = is_stranger_to(&failure)
+                    || !self.group.status().read(|status| status.quorum_ok);
                 let problem = match failure {
                     WireError::Refused(refusal) => refusal.message,
                     lost => lost.to_string(),
@@ -154,7 +153,7 @@ impl Heartbeats {
         is_failing: bool,
     ) -> Result<(), PeerRefusal> {
         let term = self.leading().ok_or_else(|| {
-            let leader = self.group.status().borrow().leader;
+            let leader = self.group.status().read(|status| status.leader);
             PeerRefusal::new(RefusalReason::NotLeader { leader }, "this agent is not the leader")
         })?;
         let knows = |view: &Arc<View>| {
@@ -222,7 +221,7 @@ impl Heartbeats {
             let leading = self.leading();
             if leading.is_some() {
                 // The newest view has each endpoint whose heartbeats can have come.
-                let latest = self.group.view().borrow().clone();
+                let latest = self.group.view().current();
                 watch.follow(&latest);
             } else {
                 watch = Watch::default();
@@ -325,9 +324,9 @@ impl Heartbeats {
     }
 
     fn leading(&self) -> Option<u64> {
-        let status = self.group.status();
-        let status = status.borrow();
-        (status.leader == Some(self.agent) && status.quorum_ok).then_some(status.term)
+        self.group.status().read(|status| {
+            (status.leader == Some(self.agent) && status.quorum_ok).then_some(status.term)
+        })
     }
 
     fn lock(&self) -> MutexGuard<'_, Table> {

@@ -9,6 +9,7 @@ use holdfast_consensus::{Group, MemberStatus};
 use holdfast_failover::status::Agent;
 use holdfast_state::{Actor, Command};
 use holdfast_types::{AgentId, AgentName, RegionName};
+use holdfast_watch::WatchExt as _;
 use tokio_util::sync::CancellationToken;
 
 /// The first pause after a proposal that did not go through.
@@ -32,8 +33,8 @@ impl ObserverSync {
         let mut view = self.group.steady_view();
         let mut pause = RETRY_PAUSE;
         loop {
-            status.borrow_and_update();
-            view.borrow_and_update();
+            status.mark_unchanged();
+            view.mark_unchanged();
             if !self.settle().await {
                 tokio::select! {
                     biased;
@@ -72,13 +73,14 @@ impl ObserverSync {
     }
 
     fn due(&self) -> Vec<Command> {
-        let (status, view) = (self.group.status(), self.group.view());
-        let (status, view) = (status.borrow(), view.borrow());
-        if status.leader == Some(self.agent) {
-            differences(&status.members, &view.agents)
-        } else {
-            Vec::new()
-        }
+        let view = self.group.view().current();
+        self.group.status().read(|status| {
+            if status.leader == Some(self.agent) {
+                differences(&status.members, &view.agents)
+            } else {
+                Vec::new()
+            }
+        })
     }
 }
 

@@ -12,6 +12,7 @@ use holdfast_consensus::{Group, ProposeError};
 use holdfast_failover::observation::{Extent, Report, Target};
 use holdfast_state::{Actor, ActorKind, Command, Rejection};
 use holdfast_types::{AgentId, BootId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::agent::{Bulletin, BulletinReply, encode_confirm};
 use holdfast_wire::peer::{MessageKind, PeerRefusal, RefusalReason};
 use parking_lot::Mutex;
@@ -131,7 +132,7 @@ impl ReportReceiver {
         }
         self.note_heard(term, agent, boot);
         let known =
-            self.group.view().borrow().agents.get(&agent).is_some_and(|a| a.heard == Some(boot));
+            self.group.view().current().agents.get(&agent).is_some_and(|a| a.heard == Some(boot));
         Ok(BulletinReply { recorded, need_full: !page && !known })
     }
 
@@ -143,7 +144,7 @@ impl ReportReceiver {
         bulletin: Bulletin,
     ) -> Result<BulletinReply, PeerRefusal> {
         let Err(refusal) = self.leading() else { return self.take(bulletin).await };
-        let leader = self.group.status().borrow().leader;
+        let leader = self.group.status().read(|status| status.leader);
         let Some(leader) = leader.filter(|_| bulletin.agent == from) else { return Err(refusal) };
         let timeout = RELAY_TIMEOUT + self.peers.leeway();
         let passed = self.peers.call(leader, MessageKind::Relay, bulletin.encode(), timeout);
@@ -158,7 +159,7 @@ impl ReportReceiver {
         boot: BootId,
         report: Report,
     ) -> Result<(), PeerRefusal> {
-        let name = self.group.view().borrow().agents.get(&agent).map(|a| a.name.to_string());
+        let name = self.group.view().current().agents.get(&agent).map(|a| a.name.to_string());
         let Some(name) = name else {
             return Err(PeerRefusal::new(
                 RefusalReason::Busy,
@@ -185,18 +186,18 @@ impl ReportReceiver {
 
     /// The present term, if this agent leads it.
     fn leading(&self) -> Result<u64, PeerRefusal> {
-        let status = self.group.status();
-        let status = status.borrow();
-        if status.leader == Some(self.agent) {
-            return Ok(status.term);
-        }
-        let reason = RefusalReason::NotLeader { leader: status.leader };
-        Err(PeerRefusal::new(reason, "this agent is not the leader"))
+        self.group.status().read(|status| {
+            if status.leader == Some(self.agent) {
+                return Ok(status.term);
+            }
+            let reason = RefusalReason::NotLeader { leader: status.leader };
+            Err(PeerRefusal::new(reason, "this agent is not the leader"))
+        })
     }
 
     /// Takes note of an observer whose news, if it had any, is in the log. Strangers are not remembered.
     fn note_heard(&self, term: u64, agent: AgentId, boot: BootId) {
-        if !self.group.view().borrow().agents.contains_key(&agent) {
+        if !self.group.view().current().agents.contains_key(&agent) {
             return;
         }
         let mut heard = self.lock();
@@ -214,7 +215,7 @@ impl ReportReceiver {
 
     /// The contact with an agent in this term; of an agent that is not known, with whoever is least in contact.
     pub(super) fn contact(&self, term: u64, agent: Option<AgentId>) -> Contact {
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         let mut heard = self.lock();
         heard.enter(term);
         let now = Instant::now();
@@ -256,8 +257,7 @@ impl ReportReceiver {
     async fn next_silence(&self) -> Duration {
         let Ok(term) = self.leading() else { return self.silent_after };
         let agents: Vec<(AgentId, BootId)> = {
-            let view = self.group.view();
-            let view = view.borrow();
+            let view = self.group.view().current();
             view.agents.values().filter_map(|agent| Some((agent.id, agent.heard?))).collect()
         };
         let (silent, wait) = self.silence.look(term, &agents);

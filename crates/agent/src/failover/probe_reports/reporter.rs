@@ -26,6 +26,7 @@ use holdfast_types::logic_version::{
     ABSTENTION_REASONS, FAILURE_RATIO, SIGNED_VOTES, WRITER_DIAGNOSIS,
 };
 use holdfast_types::{AgentId, BootId, ServiceId, SharedMap};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::agent::{Bulletin, BulletinReply};
 use holdfast_wire::peer::{MessageKind, WireError};
 use tokio::time::Instant;
@@ -130,7 +131,7 @@ impl Reporter {
             portions: BatchSizer::new(PAGE),
         };
         loop {
-            let leader = status.borrow_and_update().leader;
+            let leader = status.read_and_update(|status| status.leader);
             let reported = async {
                 // Another member may still hear a leader; in an election there is none to be told.
                 if leader.is_none() {
@@ -167,7 +168,7 @@ impl Reporter {
 
     /// Sends what there is to say; returns how long to wait for something new.
     async fn report(&self, leader: Option<AgentId>, progress: &mut Progress) -> Duration {
-        let reasons = self.group.view().borrow().answers.logic_version >= ABSTENTION_REASONS;
+        let reasons = self.group.view().current().answers.logic_version >= ABSTENTION_REASONS;
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
         let signs = self.signer().is_some();
         let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
@@ -205,13 +206,13 @@ impl Reporter {
 
     /// Returns what signs, once the group accepts signatures. It would refuse a report with one before.
     fn signer(&self) -> Option<&ReportSigner> {
-        let version = self.group.view().borrow().answers.logic_version;
+        let version = self.group.view().current().answers.logic_version;
         self.signer.as_ref().filter(|_| version >= SIGNED_VOTES)
     }
 
     /// Returns the services that were declared or edited since the last call.
     fn redeclared(&self, progress: &mut Progress) -> Vec<Arc<ServiceStatus>> {
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         let latest = (view.services.clone(), view.answers.index);
         let (known, since) = std::mem::replace(&mut progress.declared, latest);
         let newer = known.differences(&view.services).filter_map(|(_, _, newer)| newer);
@@ -326,7 +327,7 @@ impl Reporter {
 
     /// Returns `true` if a panic threshold is set.
     fn may_panic(&self) -> bool {
-        self.group.view().borrow().settings.panic_percent.is_some()
+        self.group.view().current().settings.panic_percent.is_some()
     }
 
     async fn send_report(
@@ -336,7 +337,7 @@ impl Reporter {
         mut observations: Vec<Observation>,
         progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
-        let version = self.group.view().borrow().answers.logic_version;
+        let version = self.group.view().current().answers.logic_version;
         if version < FAILURE_RATIO {
             observations.iter_mut().for_each(|observation| observation.failure_percent = 0);
         }

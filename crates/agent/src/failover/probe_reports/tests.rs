@@ -26,6 +26,7 @@ use holdfast_testkit::TestClock;
 use holdfast_testkit::network::{Interceptor, Network};
 use holdfast_types::spec::{CheckKind, Endpoint, Service, TcpCheck};
 use holdfast_types::{AgentId, BootId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::agent::Bulletin;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerAddress, PeerHandler, Sender, Wire, WireError,
@@ -454,7 +455,7 @@ async fn a_digest_without_news_rests_between_its_pages_and_holds_up_no_failure()
     let news = reports.iter().filter(|report| report.extent == Extent::Changes);
     let news = news.flat_map(|report| &report.observations);
     assert!(news.filter(|one| one.state == ObserverState::Down).count() > 0, "{reports:?}");
-    assert!(cluster.agents[&first].group.view().borrow().agents[&first].heard.is_some());
+    assert!(cluster.agents[&first].group.view().current().agents[&first].heard.is_some());
 
     cluster.net.disconnect(first);
     cluster.until(|view| view.agents[&first].heard.is_none()).await;

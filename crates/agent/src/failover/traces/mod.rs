@@ -29,6 +29,7 @@ use holdfast_state::log::command::ActorKind;
 use holdfast_state::log::event::Event;
 use holdfast_types::seam::Clock;
 use holdfast_types::time::millis;
+use holdfast_watch::WatchExt as _;
 use metrics::{counter, histogram};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -162,7 +163,7 @@ impl FailoverTracer {
         let mut batch = Vec::new();
         while waiting.recv_many(&mut batch, MOST_WAITING).await > 0 {
             let served = self.served(batch.last().map_or(0, |last| last.content.index)).await;
-            let view = self.group.view().borrow().clone();
+            let view = self.group.view().current();
             let leads = is_leader(&self.group);
             let now = (Instant::now(), self.group.time());
             for (place, decided) in batch.drain(..).enumerate() {

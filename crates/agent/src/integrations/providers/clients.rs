@@ -16,6 +16,7 @@ use holdfast_providers::{
 use holdfast_seal::SealingKeys;
 use holdfast_types::seam::Clock;
 use holdfast_types::{AgentId, ResourceName};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{Message, MessageKind, PeerRefusal, RefusalReason};
 use tokio::sync::Mutex;
 use tokio::time::timeout;
@@ -77,7 +78,7 @@ impl ProviderClients {
         revision: &ProviderRevision,
     ) -> Result<Arc<dyn Provider>, ProviderClientError> {
         let mut open = self.open.lock().await;
-        let resources = self.group.view().borrow().resources.clone();
+        let resources = self.group.view().current().resources.clone();
         let find = |(name, index): &ProviderRevision| {
             resources
                 .get(&provider_resource_key(name))
@@ -110,7 +111,7 @@ impl ProviderClients {
         &self,
         message: &Message,
     ) -> Result<Bytes, PeerRefusal> {
-        if self.group.status().borrow().leader != Some(message.from) {
+        if self.group.status().read(|status| status.leader) != Some(message.from) {
             let why = "only the leader may send requests to a DNS provider";
             return Err(PeerRefusal::new(RefusalReason::Denied, why));
         }
@@ -135,7 +136,7 @@ pub(super) struct ProviderRequestRelays<'a> {
 #[async_trait]
 impl Relays for ProviderRequestRelays<'_> {
     fn agents(&self) -> Vec<AgentId> {
-        let members = self.group.status().borrow().members.clone();
+        let members = self.group.status().read(|status| status.members.clone());
         let voters = members.into_iter().filter(|member| member.voter).map(|member| member.id);
         voters.filter(|id| !self.peers.is_self(*id)).collect()
     }

@@ -9,6 +9,7 @@ use holdfast_providers::{DeliveryOutcomes, Status};
 use holdfast_state::{Actor, Command};
 use holdfast_types::ResourceName;
 use holdfast_types::logic_version::PROVIDER_DELIVERY;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::sync::watch;
 use tokio::time::sleep;
 
@@ -25,7 +26,7 @@ pub(super) async fn record(
     mut status: watch::Receiver<Status>,
 ) -> Infallible {
     loop {
-        let outcomes = status.borrow_and_update().outcomes.clone();
+        let outcomes = status.read_and_update(|status| status.outcomes.clone());
         if let Some(report) = next_provider_report(group, term, provider, &outcomes) {
             let command = Command::RecordDelivery(Box::new(report));
             let result = group.propose(None, Actor::system(), command).await.map(|it| it.result);
@@ -46,7 +47,7 @@ fn next_provider_report(
     provider: &ResourceName,
     outcomes: &DeliveryOutcomes,
 ) -> Option<ProviderReport> {
-    let view = group.view().borrow().clone();
+    let view = group.view().current();
     if view.answers.logic_version < PROVIDER_DELIVERY {
         return None;
     }

@@ -8,6 +8,7 @@ use holdfast_ops::resource::Verb;
 use holdfast_state::access::rbac::{Ask, ReadScope, shown_step};
 use holdfast_state::{Actor, ActorKind, Rejection};
 use holdfast_types::{AgentId, GroupId, ServiceId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::tls::{CertificateFacts, Identity, ServerTls};
 use holdfast_xds::{AgentState, Client};
 use tonic::Status;
@@ -89,7 +90,7 @@ impl Client for XdsClient {
                 "certificate {serial} is revoked; get a new one with `holdfast ca renew`"
             )));
         }
-        let view = Arc::clone(&self.group.view().borrow());
+        let view = self.group.view().current();
         // An empty state has no bindings, and would allow everything.
         if !view.members.contains(&self.agent) {
             let why = "this agent is starting or is not a member; try another agent";
@@ -114,7 +115,7 @@ impl Client for XdsClient {
         self.state = AgentState {
             generation: view.answers.generation,
             index: view.answers.index,
-            has_quorum: self.group.status().borrow().quorum_ok,
+            has_quorum: self.group.status().read(|status| status.quorum_ok),
         };
         let before = std::mem::replace(&mut self.scope, rights.read_scope(&self.actor));
         Ok(before != self.scope)

@@ -24,6 +24,7 @@ use holdfast_seal::SealingKeys;
 use holdfast_state::View;
 use holdfast_types::seam::Clock;
 use holdfast_types::{ResourceName, Timestamp};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::wording::advice;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -76,7 +77,7 @@ impl AlertmanagerSync {
         let meters = Arc::new(Mutex::new(DeliveryMetrics::default()));
         let mut view = self.view.clone();
         loop {
-            let instances = instances(&view.borrow_and_update());
+            let instances = instances(&view.current_and_update());
             let each = instances.iter();
             let each = each.map(|to| self.clone().repeat_for_ever(to.clone(), meters.clone()));
             let repeating = join_all(each);
@@ -93,9 +94,9 @@ impl AlertmanagerSync {
         let mut looked_at = Timestamp(0);
         loop {
             let now = Instant::now();
-            let view = self.view.borrow_and_update().clone();
+            let view = self.view.current_and_update();
             // One that is cut off would tell of alerts that ended long ago.
-            if leads(&self.status.borrow()) {
+            if self.status.read(leads) {
                 let is_whole = all_at.is_none_or(|at| at <= now);
                 let since = if is_whole { Timestamp(0) } else { looked_at };
                 if let Some(delivery) = self.repeat(&view, &to, since).await {
@@ -164,7 +165,7 @@ async fn others(view: &mut watch::Receiver<Arc<View>>, known: &[Instance]) {
     loop {
         next(view).await;
         sleep(REST).await;
-        if instances(&view.borrow_and_update()) != known {
+        if instances(&view.current_and_update()) != known {
             return;
         }
     }
@@ -418,7 +419,7 @@ mod tests {
         tokio::spawn(group.repeating().run(cancel));
         tokio::task::yield_now().await;
         // Back in the quorum, it learns that the alert has ended.
-        let mut view = View::clone(&group.views.borrow());
+        let mut view = View::clone(&group.views.current());
         let mut shop = Alert::clone(view.alerts.get(&key("shop")).expect("it is there"));
         shop.end(Timestamp(40_000));
         view.alerts.insert(key("shop"), Arc::new(shop));
@@ -438,7 +439,7 @@ mod tests {
         let spec = json!({ "type": "alertmanager", "urls": urls });
         let spec = ResourceSpec::read(ResourceKind::Receiver, spec).expect("valid");
         let central = ResourceKey { kind: ResourceKind::Receiver, name: name("central") };
-        let mut view = View::clone(&group.views.borrow());
+        let mut view = View::clone(&group.views.current());
         view.resources.insert(central, Arc::new(ResourceState { spec, revision: 2 }));
         group.views.send_replace(Arc::new(view.clone()));
         let cancel = CancellationToken::new();

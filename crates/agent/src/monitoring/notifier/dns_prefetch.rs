@@ -12,6 +12,7 @@ use holdfast_host::replace_files;
 use holdfast_notify::{Courier, Secret};
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec, Resources};
 use holdfast_seal::SealingKeys;
+use holdfast_watch::ReceiverExt as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -54,7 +55,7 @@ impl DnsPrefetcher {
         let (mut views, mut due) = (group.steady_view(), Instant::now());
         let mut known: Vec<(ResourceKey, ResourceSpec)> = Vec::new();
         loop {
-            let view = views.borrow_and_update().clone();
+            let view = views.current_and_update();
             let declared = declared(&view.resources);
             drop(view);
             if declared != known || Instant::now() >= due {

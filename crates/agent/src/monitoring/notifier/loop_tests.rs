@@ -12,6 +12,7 @@ use holdfast_ops::alert::{Alert, AlertKey, Labels, Severity};
 use holdfast_state::{Actor, Command, State, View};
 use holdfast_types::seam::Clock as _;
 use holdfast_types::{AgentId, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::net::TcpListener;
 
 use super::alertmanager::repeated;
@@ -111,7 +112,7 @@ async fn a_cluster_refuses_the_alerts_that_it_sent_and_takes_those_of_others() {
     assert!(matches!(&own, Delivery::Refused(why) if why.contains("this cluster")), "{own:?}");
     // The cluster may have alerts of its own as well.
     let taken = |view: &View| view.alerts.values().filter(|one| one.outside.is_some()).count();
-    assert_eq!(taken(&group.view().borrow()), 0);
+    assert_eq!(taken(&group.view().current()), 0);
     assert_eq!(send("other").await, Delivery::Done(None));
     let mut views = group.view();
     let has_it = views.wait_for(|view| taken(view) == 1).await;

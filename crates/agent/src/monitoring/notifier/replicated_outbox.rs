@@ -10,6 +10,7 @@ use holdfast_ops::alert::{Destination, OutboxChange};
 use holdfast_seal::SealingKeys;
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::ResourceName;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use holdfast_wire::command::Proposal;
 use tokio::sync::watch;
 
@@ -39,8 +40,8 @@ impl ReplicatedOutbox {
 
 impl OutboxAccess for ReplicatedOutbox {
     fn latest(&mut self) -> OutboxSnapshot {
-        self.term = led_term(&self.status.borrow_and_update());
-        latest_of(&self.view.borrow_and_update(), self.term)
+        self.term = self.status.read_and_update(led_term);
+        latest_of(&self.view.current_and_update(), self.term)
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -85,7 +86,7 @@ impl OutboxAccess for ReplicatedOutbox {
     }
 
     fn receiver(&self, name: &ResourceName) -> Result<OpenReceiver, Delivery> {
-        receivers::open(&self.view.borrow().resources, &self.keys, name)
+        receivers::open(&self.view.current().resources, &self.keys, name)
     }
 }
 

@@ -11,6 +11,7 @@ use holdfast_ops::alert::{
 };
 use holdfast_state::View;
 use holdfast_types::{ResourceName, Timestamp};
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
@@ -101,7 +102,7 @@ impl Agreed {
 
 impl OutboxAccess for Member {
     fn latest(&mut self) -> OutboxSnapshot {
-        self.seen.borrow_and_update().latest(self.number)
+        self.seen.read_and_update(|seen| seen.latest(self.number))
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
@@ -119,7 +120,7 @@ impl OutboxAccess for Member {
             let at = time(self.begun);
             let mut result = Ok(());
             self.agreed.send_modify(|agreed| result = agreed.change(at, to, change));
-            let latest = self.agreed.borrow().latest(self.number);
+            let latest = self.agreed.read(|agreed| agreed.latest(self.number));
             match result {
                 Ok(()) => Ok(latest),
                 Err(why) => Err(Unchanged::Refused(latest.index, why.to_owned())),
@@ -282,7 +283,7 @@ async fn a_new_leader_repeats_what_the_former_one_could_not_record() {
     let pause = heard[1].at - heard[0].at;
     assert!(pause >= 20 * SECOND && pause < 23 * SECOND, "{pause:?}");
     world.until(&to, is_delivered).await;
-    assert_eq!(*world.network.finished.borrow(), 1, "the former leader ended its exchange");
+    assert_eq!(world.network.finished.current(), 1, "the former leader ended its exchange");
     assert_eq!(world.heard(2).await.len(), 2);
 }
 
@@ -466,5 +467,5 @@ async fn the_task_ends_within_a_second_and_records_what_ends_sooner() {
     cancel.cancel();
     task.await.expect("it ends");
     assert!(told.elapsed() < SECOND, "{:?}", told.elapsed());
-    assert!(world.agreed.borrow().outbox.places.get(&quick).is_some_and(is_delivered));
+    assert!(world.agreed.read(|agreed| agreed.outbox.places.get(&quick).is_some_and(is_delivered)));
 }

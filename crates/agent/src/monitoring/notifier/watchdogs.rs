@@ -17,6 +17,7 @@ use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec, Resources}
 use holdfast_seal::SealingKeys;
 use holdfast_state::View;
 use holdfast_types::{ResourceName, Timestamp};
+use holdfast_watch::WatchExt as _;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -88,7 +89,7 @@ impl WatchdogPinger {
                 term = Term::default();
                 continue;
             }
-            let view = self.group.view().borrow().clone();
+            let view = self.group.view().current();
             let obstacle = obstacle(&view, &mut term.waiting, Instant::now());
             if obstacle.is_none() {
                 self.call_due(&view, &mut term);
@@ -107,8 +108,8 @@ impl WatchdogPinger {
     ///
     /// Without a quorum, a leader gets no permission to notify.
     fn has_duty(&self) -> bool {
-        let leads = self.group.status().borrow().role == RaftRole::Leader;
-        leads && has(&self.group.view().borrow(), ResourceKind::Watchdog)
+        let leads = self.group.status().read(|status| status.role) == RaftRole::Leader;
+        leads && has(&self.group.view().current(), ResourceKind::Watchdog)
     }
 
     /// Begins each call that is due.

@@ -2,6 +2,7 @@
 
 use holdfast_consensus::Group;
 use holdfast_state::{Actor, Command, State};
+use holdfast_watch::WatchExt as _;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -25,7 +26,7 @@ async fn keep_watch(group: &Group) {
 
 fn is_due(group: &Group) -> bool {
     let leads = is_leader(group);
-    let view = group.view().borrow().clone();
+    let view = group.view().current();
     leads
         && view.monitoring_stopped.is_none()
         && Command::KeepWatch.needed_version() <= view.answers.logic_version
@@ -59,9 +60,9 @@ mod tests {
             let spec = ResourceSpec::read(ResourceKind::Slo, spec).expect("its shape is right");
             let resource = Resource { name: "up".parse().expect("a name"), spec };
             done(Command::ApplyResource { resource, if_revision: None }).await;
-            let before = group.view().borrow().answers.index;
+            let before = group.view().current().answers.index;
             sleep(6 * State::WATCH_EVERY).await;
-            let entries = group.view().borrow().answers.index - before;
+            let entries = group.view().current().answers.index - before;
             assert_eq!(entries >= 5, is_watched, "{indicator}: {entries}");
         }
     }

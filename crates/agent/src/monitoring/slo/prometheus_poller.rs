@@ -11,6 +11,7 @@ use holdfast_ops::resource::ResourceSpec;
 use holdfast_seal::SealingKeys;
 use holdfast_state::{Actor, Command};
 use holdfast_types::seam::Clock;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use metrics::{counter, describe_counter};
 use tokio::time::{MissedTickBehavior, interval};
@@ -67,12 +68,12 @@ impl PrometheusPoller {
     }
 
     fn look(&self) {
-        let status = self.group.status().borrow().clone();
-        let is_stopped = self.group.view().borrow().monitoring_stopped.is_some();
+        let status = self.group.status().current();
+        let is_stopped = self.group.view().current().monitoring_stopped.is_some();
         if status.role != RaftRole::Leader || is_stopped {
             return self.indicators.turns().step_down();
         }
-        let view = self.group.view().borrow().clone();
+        let view = self.group.view().current();
         // An answer counts for good, so no single clock may make a slice due before its end.
         let now = self.group.time().min(self.group.wall_time());
         self.indicators.turns().line_up(&view, status.term, now);

@@ -15,6 +15,7 @@ use holdfast_probe::lookup::look_up;
 use holdfast_state::recovery::drill::{DrillChange, DrillRun, DrillSight, DrillStage};
 use holdfast_state::{Actor, Command, View};
 use holdfast_types::{AgentName, DnsName, ServiceId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::lookup::{Lookup, LookupReply};
 use holdfast_wire::peer::MessageKind;
 use tokio::time::{Instant, sleep};
@@ -94,7 +95,7 @@ impl DrillRunner {
             let has_resumed =
                 is_leader(&self.group) && self.responds_to_dns(&agent).await == Some(true);
             // The hold may have ended while the query was waiting.
-            let still_held = active_dns_outage_drill(&self.group.view().borrow());
+            let still_held = active_dns_outage_drill(&self.group.view().current());
             if has_resumed && still_held.is_some_and(|(id, _)| id == run) {
                 let reason = format!("agent {agent} resumed DNS early; check its log");
                 let command = Command::ChangeDrill(DrillChange::Abort { run, reason });
@@ -119,7 +120,7 @@ impl DrillRunner {
         let reply = if *agent == self.name {
             self.look_at_self(&lookup).await
         } else {
-            let members = self.group.status().borrow().members.clone();
+            let members = self.group.status().read(|status| status.members.clone());
             let id = members.iter().find(|member| member.name == agent.as_str())?.id;
             // The agent first waits for its own query to time out.
             let call = self.peers.call(id, MessageKind::OwnLookup, lookup.encode(), 2 * PATIENCE);

@@ -17,6 +17,7 @@ use holdfast_failover::answers::ZoneAnswers;
 use holdfast_state::View;
 use holdfast_types::DnsName;
 use holdfast_types::spec::Zone;
+use holdfast_watch::WatchExt as _;
 use tokio::time::Instant;
 
 use super::DrillRunner;
@@ -144,7 +145,7 @@ impl DnsOutageInjector {
 
     /// Returns `true` if this agent advertises an address, or its host has it.
     fn is_local_address(&self, address: IpAddr) -> bool {
-        let advertised = self.runner.group.view().borrow().dns_addresses.clone();
+        let advertised = self.runner.group.view().current().dns_addresses.clone();
         advertised.get(&self.runner.peers.me()).is_some_and(|own| own.contains(&address))
             || UdpSocket::bind((address, 0)).is_ok()
     }

@@ -14,6 +14,7 @@ use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use holdfast_state::View;
 use holdfast_state::recovery::drill::DrillRun;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{
     Message, MessageKind, PeerAddress, PeerRefusal, RefusalReason, Wire, WireError,
 };
@@ -217,7 +218,7 @@ impl DrillRunner {
     }
 
     pub(super) async fn ask_for_lease(&self, run: u64) -> Grant {
-        let voters = self.group.view().borrow().voters.clone();
+        let voters = self.group.view().current().voters.clone();
         let others = voters.iter().copied().filter(|id| !self.peers.is_self(*id));
         let ask =
             |id| self.peers.call(id, MessageKind::DrillLease, run.to_be_bytes().into(), PATIENCE);
@@ -231,8 +232,8 @@ impl DrillRunner {
     /// Tells a cut-off agent whether its run goes on. `None` if the message names no run.
     pub(crate) fn grant_lease(&self, body: &[u8]) -> Option<Bytes> {
         let run = u64::from_be_bytes(body.try_into().ok()?);
-        let latest = self.group.view().borrow().drills.runs.values().next_back().cloned();
-        let has_quorum = self.group.status().borrow().quorum_ok;
+        let latest = self.group.view().current().drills.runs.values().next_back().cloned();
+        let has_quorum = self.group.status().read(|status| status.quorum_ok);
         let answer = match latest.filter(|latest| latest.id >= run) {
             Some(latest) if latest.id > run || !latest.is_in_force() => OVER,
             Some(_) if has_quorum => RUNS,

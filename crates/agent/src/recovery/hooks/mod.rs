@@ -28,6 +28,7 @@ use holdfast_state::View;
 use holdfast_state::recovery::hook_call::{Call, CallId, CallPhase};
 use holdfast_types::ResourceName;
 use holdfast_types::seam::Clock;
+use holdfast_watch::{ReceiverExt as _, WatchExt as _};
 use metrics::describe_counter;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::timeout;
@@ -77,7 +78,7 @@ async fn run(caller: Arc<HookRunner>, cancel: CancellationToken) {
         HookClaims { caller: caller.clone(), own: BTreeMap::new(), tasks: JoinSet::new() };
     cancel.run_until_cancelled(turns.follow()).await;
     turns.tasks.shutdown().await;
-    let open = caller.group.view().borrow().calls.open.clone();
+    let open = caller.group.view().current().calls.open.clone();
     let claimed = open.values().filter(|call| call.claimed_by() == Some(caller.id));
     let released: Vec<_> = claimed.map(|call| caller.release(call.id, call.claims)).collect();
     // Otherwise the claims end by their time.
@@ -102,7 +103,7 @@ impl HookClaims {
     async fn follow(&mut self) {
         let (mut views, mut steady) = (self.caller.group.view(), self.caller.group.steady_view());
         loop {
-            let view = views.borrow_and_update().clone();
+            let view = views.current_and_update();
             self.stop_ended(&view);
             self.begin_due(&view);
             // A group without hooks does not pay for a task that wakes with each entry.

@@ -14,6 +14,7 @@ use holdfast_consensus::MemberStatus;
 use holdfast_dns::{AnswersSource, Position};
 use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_types::{AgentId, GroupId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::feed::{AskApplied, LaneApplied, LogPlace};
 use holdfast_wire::peer::{MessageKind, RefusalReason, WireError};
 use tokio::time::{Instant, sleep, timeout};
@@ -39,7 +40,7 @@ impl Feed {
         }
         let _ = timeout(ask.wait.min(LONGEST_WAIT), self.reach(ask.group, ask.place)).await;
         let lane = self.answers.of_group(ask.group).filter(|lane| lane.served().is_some());
-        let announced = lane.and_then(|lane| *lane.changes().borrow());
+        let announced = lane.and_then(|lane| lane.changes().current());
         LaneApplied { serves_dns: true, place: announced.map(place_of) }
     }
 
@@ -60,7 +61,7 @@ impl Feed {
 
     /// Asks another agent until it has reached the place, or the wait is over.
     async fn progress_of(&self, agent: AgentId, ask: AskApplied, extra: Duration) -> DnsProgress {
-        if !self.group.view().borrow().roles_of(agent).dns {
+        if !self.group.view().current().roles_of(agent).dns {
             return DnsProgress::NoDns;
         }
         let until = Instant::now() + ask.wait;
@@ -128,7 +129,7 @@ impl Answering for AppliedWaiter {
             let generation = served.map_or(0, |served| served.position().generation);
             let ask = AskApplied { group, place: (generation, index), wait };
             let extra = PATIENCE.min(within.saturating_sub(wait) / 2);
-            let mut members = feed.group.status().borrow().members.clone();
+            let mut members = feed.group.status().read(|status| status.members.clone());
             if all && members.is_empty() {
                 let (name, region) = feed.me.clone();
                 let progress =

@@ -37,6 +37,7 @@ use holdfast_dns::{AnswersSource, Publisher};
 use holdfast_state::View;
 use holdfast_state::regions::registry::RegionGroup;
 use holdfast_types::GroupId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::feed::{AskApplied, AskLane, LaneNews};
 use holdfast_wire::peer::{Message, MessageKind, PeerAddress, PeerRefusal, RefusalReason};
 use parking_lot::{Mutex, MutexGuard};
@@ -144,8 +145,8 @@ impl Feed {
 
     /// The newest view of the global group: this agent's own, or the one that others relay.
     fn view(&self) -> Arc<View> {
-        let relayed = self.group.relayed().borrow().clone();
-        let own = self.group.view().borrow().clone();
+        let relayed = self.group.relayed().current();
+        let own = self.group.view().current();
         let place = |view: &View| (view.answers.generation, view.answers.index);
         if place(&relayed) > place(&own) { relayed } else { own }
     }
@@ -198,7 +199,7 @@ impl Feed {
 
     /// Tells the group of this agent's region, if it is this one, of a generation that agents serve.
     fn tell_home(&self, group: GroupId, generation: u64) {
-        let home = self.home.borrow().as_ref().map(|tier| tier.group.clone());
+        let home = self.home.read(|home| home.as_ref().map(|tier| tier.group.clone()));
         if let Some(home) = home.filter(|home| home.id() == group) {
             home.hear_of(generation);
         }
@@ -206,11 +207,11 @@ impl Feed {
 
     /// Tells whether this agent hears the leader of its region's group, and serves what that decides.
     fn is_in_touch(&self, group: GroupId) -> bool {
-        let home = self.home.borrow();
-        home.as_ref().filter(|tier| tier.group.id() == group).is_some_and(|tier| {
-            let view = tier.group.view().borrow().clone();
+        let home = self.home.current();
+        home.filter(|tier| tier.group.id() == group).is_some_and(|tier| {
+            let view = tier.group.view().current();
             let is_member = view.members.contains(&self.peers.me());
-            let status = tier.group.status().borrow().clone();
+            let status = tier.group.status().current();
             let served = tier.answers.current().map(|served| served.position());
             let is_live =
                 served.is_some_and(|it| it.live && it.generation == view.answers.generation);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::future::join_all;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::feed::{AskLane, LaneNews};
 use holdfast_wire::peer::{MessageKind, PeerAddress};
 use tokio::sync::watch;
@@ -114,5 +115,5 @@ fn next_other(
 }
 
 fn is_empty(hopeful: &watch::Sender<BTreeSet<AgentId>>) -> bool {
-    hopeful.borrow().is_empty()
+    hopeful.read(|hopeful| hopeful.is_empty())
 }

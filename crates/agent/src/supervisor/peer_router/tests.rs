@@ -16,6 +16,7 @@ use holdfast_state::{Actor, Command, View};
 use holdfast_types::seam::Clock as _;
 use holdfast_types::spec::{Check, CheckKind, TcpCheck};
 use holdfast_types::{BootId, GroupId};
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::agent::{
     BulletinReply, ReplicaStatus, decode_audit_records, encode_audit_range, encode_beats,
     encode_confirm, encode_zone_notice,
@@ -277,7 +278,7 @@ async fn what_is_about_observing_reaches_the_leaders_side_and_the_prober() {
 
     leader.until_up("tcp").await;
     let mut probes = leader.prober.0.subscribe();
-    let before = *probes.borrow_and_update();
+    let before = probes.current_and_update();
     let asked = leader.ask(MessageKind::Confirm, encode_confirm(&[target("tcp")])).await;
     assert_eq!(asked, Ok(Bytes::new()));
     let more = timeout(PATIENCE, probes.wait_for(|probes| *probes > before)).await;

@@ -14,6 +14,7 @@ use holdfast_state::recovery::hook_call::{self, CallChange, CallId, CallPhase, C
 use holdfast_state::{Command, View};
 use holdfast_types::time::millis;
 use holdfast_types::{EndpointName, ServiceId};
+use holdfast_watch::ReceiverExt as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::change_guard_call_request::Change;
 use holdfast_wire::{Convert as _, HookRequest};
@@ -84,7 +85,7 @@ impl Watch {
     }
 
     fn current_calls(&mut self) -> Vec<pb::GuardCall> {
-        let view = Arc::clone(&self.views.borrow_and_update());
+        let view = self.views.current_and_update();
         view.calls
             .open
             .values()

@@ -13,6 +13,7 @@ use holdfast_state::regions::registry::GLOBAL_NAME;
 use holdfast_state::{Command, View};
 use holdfast_types::RegionName;
 use holdfast_types::id::RunId;
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::convert::request_id;
 use holdfast_wire::pb::metadata::{EMERGENCY_METADATA, GROUP_METADATA};
 use holdfast_wire::pb::v1 as pb;
@@ -84,7 +85,7 @@ pub(super) async fn evacuate(
     // Only the global group knows the names of the groups.
     let global = context.heir.as_ref().map_or(&context.deps.agreement, |heir| &heir.global);
     let id = context.latest().answers.group;
-    own.group = global.view().borrow().ownership.name_of(id);
+    own.group = global.view().current().ownership.name_of(id);
     Ok(at(index, pb::EvacuateRegionResponse { complete: true, groups: vec![own] }))
 }
 

@@ -17,6 +17,7 @@ use holdfast_state::regions::inherited_config::Descent;
 use holdfast_state::regions::registry::RegionGroup;
 use holdfast_types::id::NameError;
 use holdfast_types::{DnsName, GroupId, OverrideId, ServiceId};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::Convert as _;
 use holdfast_wire::pb::v1 as pb;
 use holdfast_wire::pb::v1::override_service_client::OverrideServiceClient;
@@ -110,7 +111,7 @@ impl Router {
         for id in global.region_groups.values().map(|group| group.id) {
             match self.guests.get(id) {
                 Some(guest) => {
-                    let view = Arc::clone(&guest.agreement.view().borrow());
+                    let view = guest.agreement.view().current();
                     known.views.push((id, view));
                 }
                 None => known.answers.extend(self.facts.answers_of(id)),

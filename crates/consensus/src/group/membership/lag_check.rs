@@ -11,6 +11,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use holdfast_state::cluster::membership::{MembershipChange, STILL_CATCHING_UP};
 use holdfast_state::{Command, Outcome, Rejection};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::PeerAddress;
 use tokio::time::Instant;
@@ -88,7 +89,7 @@ impl Group {
             return proposal;
         };
         let (machine, me) = (&self.0.machine, self.0.config.me.id);
-        let voters = machine.view().borrow().voters.clone();
+        let voters = machine.view().current().voters.clone();
         let others =
             voters.iter().filter(|id| **id != me).filter_map(|id| {
                 let peer = member_at(*id, &machine.member(*id)?);
@@ -134,7 +135,7 @@ impl Group {
     }
 
     fn applied_here(&self) -> u64 {
-        self.0.machine.progress().borrow().applied
+        self.0.machine.progress().read(|progress| progress.applied)
     }
 
     /// Up to which entry the member has applied the log, where it says so. Errors: it is unfit.

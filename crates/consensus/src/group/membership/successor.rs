@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_types::AgentId;
-use openraft::async_runtime::WatchReceiver as _;
 
 use crate::codec::decode;
 use crate::codec::rpc::IdentifyReply;
 use crate::group::Group;
 use crate::group::route::address_of;
 use crate::network::IDENTIFY;
+use crate::raft_watch::RaftWatchExt as _;
 
 impl Group {
     /// Returns the successor of a leader that has to stop: if possible, one that can lead now.
@@ -43,8 +43,7 @@ impl Group {
     /// Returns the other voters that respond to this leader, sorted by their last log index.
     pub(super) fn successor_candidates(&self) -> Vec<(Option<u64>, AgentId)> {
         let Ok(raft) = self.raft() else { return Vec::new() };
-        let metrics = raft.metrics();
-        let metrics = metrics.borrow_watched();
+        let metrics = raft.metrics().read(Clone::clone);
         let voters: BTreeSet<u64> = metrics.membership_config.voter_ids().collect();
         let others = metrics.replication.iter().flatten().filter(|(id, _)| {
             **id != self.0.config.me.id.0 && voters.contains(id) && self.answers(AgentId(**id))

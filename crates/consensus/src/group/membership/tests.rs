@@ -7,6 +7,7 @@ use super::*;
 use crate::config::Storage;
 use crate::error::ProposeError;
 use crate::log_store::{MemoryDisk, SyncPolicy};
+use crate::raft_watch::RaftWatchExt as _;
 use crate::testing_net::{Cluster, asked, member};
 use crate::types::Membership;
 
@@ -78,7 +79,7 @@ async fn the_next_leader_carries_out_what_the_last_one_left() {
 async fn remove_by_half(cluster: &Cluster, leader: u64, number: u128, gone: u64) -> Outcome {
     let agreed = agree_only(cluster, leader, number, remove(gone)).await;
     let raft = cluster.group(leader).raft().expect("it runs").clone();
-    let present = raft.metrics().borrow_watched().membership_config.membership().clone();
+    let present = raft.metrics().read(|metrics| metrics.membership_config.membership().clone());
     let old: BTreeSet<u64> = present.voter_ids().collect();
     let left = old.iter().copied().filter(|id| *id != gone).collect();
     let nodes: BTreeMap<_, _> = present.nodes().map(|(id, node)| (*id, node.clone())).collect();
@@ -96,7 +97,8 @@ async fn settled(cluster: &Cluster, at: u64, expected: &[u64]) {
     };
     cluster.wait_status(at, settled).await;
     let raft = cluster.group(at).raft().expect("it runs");
-    let configs = raft.metrics().borrow_watched().membership_config.get_joint_config().clone();
+    let configs =
+        raft.metrics().read(|metrics| metrics.membership_config.get_joint_config().clone());
     assert_eq!(configs, [expected.iter().copied().collect()]);
 }
 

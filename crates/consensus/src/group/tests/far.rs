@@ -7,6 +7,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::*;
+use crate::raft_watch::RaftWatchExt as _;
 use crate::testing_net::asked;
 
 const ROUND_TRIP: Duration = Duration::from_millis(100);
@@ -51,7 +52,7 @@ async fn round_trips_to_commit(hints: bool) -> u128 {
     let (begun, mut metrics) =
         (Instant::now(), cluster.group(leader).raft().expect("it runs").metrics());
     loop {
-        let now = metrics.borrow_and_update().clone();
+        let now = metrics.read_and_update(Clone::clone);
         for (id, sent) in now.heartbeat.iter().flatten().filter(|(id, _)| **id != leader) {
             let age = sent.as_ref().map(|sent| (**sent).elapsed());
             assert!(age.is_none_or(|age| age >= ROUND_TRIP), "agent {id} cannot have answered");

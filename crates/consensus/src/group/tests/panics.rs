@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use holdfast_state::State;
+use holdfast_watch::WatchExt as _;
 use tokio::time::{sleep, timeout};
 
 use crate::state_machine::Stage;
@@ -58,7 +59,7 @@ async fn a_panic_leaves_the_state_before_the_entry_until_the_bug_is_fixed() {
                 assert_eq!(group.state_hash(), before, "{stage:?} on {id}");
                 assert_eq!(group.read_newest(State::hash), before.1);
                 assert_eq!(cluster.view(id).zones.len(), 30);
-                assert!(group.relayed().borrow().zones.len() <= 30);
+                assert!(group.relayed().current().zones.len() <= 30);
             }
         }
         FAILPOINT.set(None);
@@ -112,7 +113,7 @@ async fn a_member_that_panics_alone_follows_the_state_of_the_others() {
     sleep(SETTLE).await;
     assert!(cluster.status(alone).halted.is_some());
     assert_eq!(cluster.view(alone).zones.len(), 30);
-    assert_eq!(cluster.group(alone).relayed().borrow().zones.len(), 31);
+    assert_eq!(cluster.group(alone).relayed().current().zones.len(), 31);
 }
 
 /// Returns a cluster at the newest logic version, its leader, and the index of its next entry.
@@ -172,7 +173,10 @@ async fn with_a_lone_vote() -> (Cluster, u64, u64, u64) {
     };
     let propose = timeout(SETTLE, cluster.group(leader).propose(None, person(), declaration(31)));
     drop(tokio::join!(propose, cut));
-    assert_eq!(cluster.group(leader).0.machine.monitoring_panics().borrow().vote, Some(next));
+    assert_eq!(
+        cluster.group(leader).0.machine.monitoring_panics().read(|panics| panics.vote),
+        Some(next)
+    );
     assert!(cluster.status(follower).committed < next);
     (cluster, leader, follower, next)
 }

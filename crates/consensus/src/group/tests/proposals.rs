@@ -1,5 +1,7 @@
 //! What a proposer is told: the first answer, that nothing happened, or that nobody knows.
 
+use holdfast_watch::WatchExt as _;
+
 use super::*;
 
 /// The end of a member's log. Its status shows that only after a pause.
@@ -29,7 +31,7 @@ async fn a_new_leader_appends_no_proposal_until_its_warm_up_has_started() {
     cluster.kill(first);
     let leads = |id: &u64| {
         let proposer = cluster.group(*id).proposer().expect("it runs");
-        proposer.roles.borrow().state == openraft::ServerState::Leader
+        proposer.roles.read(|roles| roles.state) == openraft::ServerState::Leader
     };
     let second = loop {
         match others(first).into_iter().find(leads) {

@@ -11,6 +11,7 @@ use holdfast_failover::quorum::Verdict;
 use holdfast_failover::serving::{Decision, Decisions, ViewPosition};
 use holdfast_types::logic_version::EXTERNAL_SERVICES;
 use holdfast_types::{DnsName, GroupId};
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 
 use super::directory::Route;
@@ -52,7 +53,7 @@ impl AnswersSource {
 
     /// Brings the channel up to date; `seen` has the answers from which its value was made.
     fn send_decisions(&self, sender: &watch::Sender<Arc<Decisions>>, seen: &mut Arc<Answers>) {
-        let before = Arc::clone(&sender.borrow());
+        let before = sender.current();
         let view = self.whole_served();
         let next = match &view {
             Some(view) if large::takes_long(seen, &view.answers) => {
@@ -136,6 +137,7 @@ mod tests {
     use holdfast_failover::answers::{NameTerms, RecordSets};
     use holdfast_failover::serving::Serving;
     use holdfast_types::{Epoch, ServiceId};
+    use holdfast_watch::ReceiverExt as _;
 
     use super::*;
     use crate::view::publish::channel;
@@ -163,7 +165,7 @@ mod tests {
     /// Waits for the next value, and returns the epochs of its services.
     async fn next(decisions: &mut watch::Receiver<Arc<Decisions>>) -> (Vec<u64>, bool) {
         decisions.changed().await.expect("the task runs");
-        let now = decisions.borrow_and_update();
+        let now = decisions.current_and_update();
         (now.services.values().map(|one| one.epoch().0).collect(), now.complete)
     }
 
@@ -171,7 +173,7 @@ mod tests {
     async fn decisions_follow_the_file_the_group_offline_overrides_and_a_removal() {
         let (publisher, source) = channel();
         let mut decisions = source.decisions();
-        assert!(!decisions.borrow_and_update().complete);
+        assert!(!decisions.current_and_update().complete);
         source.restore(answers(5, Some(data(5, None))));
         assert_eq!(next(&mut decisions).await, (vec![5], true));
         publisher.publish(answers(6, Some(data(6, None))));
@@ -202,7 +204,7 @@ mod tests {
     async fn a_writer_is_not_named_before_a_lease_was_confirmed() {
         let (publisher, source) = channel();
         publisher.publish(answers(5, Some(data(5, Some(Duration::from_secs(10))))));
-        let decisions = Arc::clone(&source.decisions().borrow());
+        let decisions = source.decisions().current();
         let decision = decisions.services.values().next().expect("published");
         assert!(!source.holds_lease(decision));
     }

@@ -22,6 +22,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use holdfast_types::{DnsName, GroupId};
+use holdfast_watch::WatchExt as _;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -98,7 +99,7 @@ impl Lanes {
     fn join(&self) {
         let mut joins = self.joins.lock();
         let view_of = |lane: &Arc<Shared>| Some((lane.group, lane.current.load_full()?));
-        let views: Views = self.all.borrow().values().filter_map(view_of).collect();
+        let views: Views = self.all.read(|all| all.values().filter_map(view_of).collect());
         let before = self.joined.load_full();
         if views.is_empty() && before.is_none() {
             return;
@@ -133,7 +134,7 @@ impl Lanes {
     /// Frees the replaced views that nobody reads.
     pub(super) fn free_unread(&self) {
         // The global lane comes first: its joined views hold those of the others.
-        let all: Vec<Arc<Shared>> = self.all.borrow().values().cloned().collect();
+        let all: Vec<Arc<Shared>> = self.all.read(|all| all.values().cloned().collect());
         all.iter().for_each(|lane| lane.retired.free_unread());
     }
 
@@ -152,14 +153,14 @@ impl Lanes {
         let _turn = self.joins.lock();
         lane.doubted.store(Arc::new(names));
         let mut unsure = BTreeSet::new();
-        for lane in self.all.borrow().values() {
+        for lane in self.all.current().values() {
             unsure.extend(lane.doubted.load().iter().cloned());
         }
         self.global.unsure.store(Some(Arc::new(unsure)).filter(|unsure| !unsure.is_empty()));
     }
 
     fn get(&self, group: GroupId) -> Option<Arc<Shared>> {
-        self.all.borrow().get(&group).cloned()
+        self.all.read(|all| all.get(&group).cloned())
     }
 
     fn get_or_make(&self, group: GroupId) -> Arc<Shared> {
@@ -217,9 +218,10 @@ impl AnswersSource {
 
     /// The groups that may have made decisions which this agent does not know.
     pub fn stale_groups(&self) -> Vec<GroupId> {
-        let all = self.lanes.all.borrow();
-        let stale = all.values().filter(|lane| lane.decisions_freshness.is_over());
-        stale.map(|lane| lane.group).collect()
+        self.lanes.all.read(|all| {
+            let stale = all.values().filter(|lane| lane.decisions_freshness.is_over());
+            stale.map(|lane| lane.group).collect()
+        })
     }
 
     /// The group of this lane.
@@ -229,7 +231,7 @@ impl AnswersSource {
 
     /// The groups that have a lane.
     pub fn groups(&self) -> Vec<GroupId> {
-        self.lanes.all.borrow().keys().copied().collect()
+        self.lanes.all.read(|all| all.keys().copied().collect())
     }
 
     /// The lane of a group, if there is one.

@@ -4,6 +4,7 @@ use holdfast_failover::latency::{band, micros};
 use holdfast_failover::opinions::{CountedOpinions, OpinionState};
 use holdfast_types::BootId;
 use holdfast_types::small_map::SmallMap;
+use holdfast_watch::WatchExt as _;
 
 use super::*;
 
@@ -70,7 +71,7 @@ async fn a_registration_renews_one_target_and_frees_the_former_declaration() {
     let mut shop = large_service();
     let stage = Stage::of(std::slice::from_ref(&shop));
     let former =
-        Arc::downgrade(&stage.view.borrow().services.get(&shop.id).expect("declared").spec);
+        Arc::downgrade(&stage.view.current().services.get(&shop.id).expect("declared").spec);
     let before = next_probes(&stage).await;
     shop.pools[0].endpoints.remove(3);
     shop.pools[0].endpoints.push(place("e3", 99));

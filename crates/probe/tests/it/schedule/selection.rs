@@ -1,6 +1,7 @@
 //! What an observer probes: the services that select it, at which address, and with which hints.
 
 use holdfast_types::spec::{CheckEffect, ObserverSelection, PromqlCheck};
+use holdfast_watch::WatchExt as _;
 
 use super::*;
 
@@ -78,7 +79,7 @@ async fn only_a_required_check_hints_at_its_failures() {
 async fn probes_borrow_their_check_from_the_view_until_they_change_it() {
     let stage = Stage::of(&[service("shop", vec![place("a", 1)], vec![tcp_check()])]);
     sleep(2 * SECOND).await;
-    let view = stage.view.borrow().clone();
+    let view = stage.view.current();
     let declared = &view.services.get(&a().service).expect("declared").spec.checks[0];
     let probe = stage.script.probes.lock().expect("nobody panics with it")[0].1.clone();
     assert!(std::ptr::eq(&*probe.check, declared));
@@ -92,7 +93,7 @@ async fn an_equal_view_frees_the_former_declarations_and_keeps_the_results() {
     let stage = Stage::of(&[one()]);
     sleep(3 * SECOND).await;
     let former =
-        Arc::downgrade(&stage.view.borrow().services.get(&a().service).expect("declared").spec);
+        Arc::downgrade(&stage.view.current().services.get(&a().service).expect("declared").spec);
     assert_eq!(stage.digest.take_changes().len(), 1);
     stage.view.send_replace(Arc::new(view(&[one()])));
     sleep(3 * SECOND).await;

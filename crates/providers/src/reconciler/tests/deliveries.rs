@@ -1,6 +1,7 @@
 //! What is reported to the replicated state, permission checks, and pauses.
 
 use holdfast_failover::delivery::{DeliveryReport, LagCause};
+use holdfast_watch::WatchExt as _;
 
 use super::*;
 use crate::delivery::Decision;
@@ -175,7 +176,7 @@ async fn deleted_records_return_with_their_last_proxy_setting_under_any_leader()
         if changes_leader {
             let had_no_ttl = report(&leader, "shop").expect("delivered").ttl.is_zero();
             let decision = Decision { was_delivered: true, had_no_ttl, ..Decision::default() };
-            let mut desired = leader.desired.borrow().clone();
+            let mut desired = leader.desired.current();
             desired.decisions.names.insert(name("shop"), decision);
             leader = Leader::start(&memory, &keys, desired);
         }

@@ -2,6 +2,7 @@
 
 use async_trait::async_trait;
 use holdfast_types::AgentId;
+use holdfast_watch::WatchExt as _;
 
 use super::*;
 use crate::relay::{RelayError, Relays, Router, serve_relayed_request};
@@ -29,7 +30,7 @@ fn broken(fault: Fault) -> Memory {
 
 /// Replaces a leader by one that fails `shop` over, and returns that with its route.
 fn elect(former: Leader, agents: [Memory; 3]) -> (Leader, watch::Receiver<Option<AgentId>>) {
-    let mut first = former.desired.borrow().clone();
+    let mut first = former.desired.current();
     decide(&mut first, "shop", US);
     let (desired, follows) = watch::channel(first);
     let (reports, status) = watch::channel(Status::default());
@@ -50,7 +51,7 @@ async fn each_provider_is_written_through_the_agent_that_reaches_it() {
         let (leader, relay) = elect(former, agents);
         assert!(time_until(&memory, "shop", US).await < Duration::from_secs(10));
         pass(600).await;
-        assert_eq!((*relay.borrow(), leader.status().behind_since), (Some(AgentId(able)), None));
+        assert_eq!((relay.current(), leader.status().behind_since), (Some(AgentId(able)), None));
     }
 }
 
@@ -64,7 +65,7 @@ async fn agents_that_may_read_but_not_write_are_passed_over() {
         read_only.lock().write_faults.extend([fault; 1000]);
         let (_leader, relay) = elect(former, [read_only.clone(), read_only, memory.clone()]);
         time_until(&memory, "shop", US).await;
-        assert_eq!(*relay.borrow(), Some(AgentId(2)), "{fault:?}");
+        assert_eq!(relay.current(), Some(AgentId(2)), "{fault:?}");
     }
 }
 

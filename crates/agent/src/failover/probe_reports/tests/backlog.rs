@@ -1,5 +1,7 @@
 //! Observers that have far more opinions than one report takes.
 
+use holdfast_watch::WatchExt as _;
+
 use super::*;
 
 /// Declares services that sort before `shop`, whose opinions fill so many pages.
@@ -63,8 +65,8 @@ async fn a_digest_rests_for_a_bounded_time() {
 async fn a_resting_digest_gives_way_to_one_that_the_leader_needs() {
     let (cluster, agent) = resting().await;
     let group = &cluster.agents[&cluster.leader].group;
-    let term = group.status().borrow().term;
-    let boot = group.view().borrow().agents[&agent].heard.expect("it is heard");
+    let term = group.status().read(|status| status.term);
+    let boot = group.view().current().agents[&agent].heard.expect("it is heard");
     cluster.change(Command::SilenceObserver { term, agent, boot }).await;
     cluster.until(|view| view.agents[&agent].heard.is_none()).await;
     let took = cluster.until(|view| view.agents[&agent].heard.is_some()).await;
@@ -81,7 +83,7 @@ async fn a_slow_log_gets_each_report_once() {
         let mut at_rest = async |wanted| {
             cluster.until(|view| verdict(view) == Some(wanted)).await;
             while timeout(Duration::from_secs(5), views.changed()).await.is_ok() {}
-            views.borrow().answers.index
+            views.current().answers.index
         };
         let before = at_rest(Verdict::Up).await;
         cluster.faults.refuses.store(true, Ordering::SeqCst);

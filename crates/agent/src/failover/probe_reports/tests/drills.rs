@@ -5,6 +5,7 @@ use holdfast_ops::resource::{Resource, ResourceKind, ResourceSpec};
 use holdfast_state::State;
 use holdfast_state::recovery::drill::{DrillChange, DrillOutcome, DrillRun, DrillStage};
 use holdfast_types::spec::{ObserverSelection, Zone};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::lookup::Lookup;
 use serde_json::json;
 
@@ -64,7 +65,7 @@ async fn start_drill(cluster: &Cluster, service: Service) {
 async fn until_stage(cluster: &Cluster, stage: DrillStage) -> Arc<DrillRun> {
     let reached = |view: &View| view.drills.runs.values().find(|run| run.stage >= stage).cloned();
     cluster.until(|view| reached(view).is_some()).await;
-    reached(&cluster.agents[&cluster.leader].group.view().borrow()).expect("it was waited for")
+    reached(&cluster.agents[&cluster.leader].group.view().current()).expect("it was waited for")
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,6 +2,7 @@
 
 use holdfast_state::State;
 use holdfast_types::spec::{Check, CheckEffect, HeartbeatCheck};
+use holdfast_watch::WatchExt as _;
 
 use super::*;
 
@@ -32,13 +33,13 @@ async fn an_acknowledged_heartbeat_of_a_job_survives_the_leader() {
     cluster.net.disconnect(lost);
     cluster.until(|view| view.term.is_some_and(|(_, leader)| leader != lost)).await;
     let views = cluster.agents[&follower].group.view();
-    let stored = backup(&views.borrow());
+    let stored = backup(&views.current());
     assert!(matches!(stored, Some((Verdict::Up, 1..))), "{stored:?}");
 
     // Neither a repetition within a minute nor a report of failure is written.
     for is_failing in [false, true] {
         heartbeats.report(vec![job.clone()], is_failing).await.expect("it is accepted");
         tokio::time::sleep(BEAT_TTL).await;
-        assert_eq!(backup(&views.borrow()), stored);
+        assert_eq!(backup(&views.current()), stored);
     }
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -44,7 +45,7 @@ impl Health {
     pub(super) async fn report(&self, args: &Args, lease: &Lease, session: &Session) -> Outcome {
         let Some(check) = &args.heartbeat else { return std::future::pending().await };
         // A service manager that restarts the guard would otherwise keep a failing writer up.
-        let is_writer = || lease.standing.borrow().at(uptime()).is_some();
+        let is_writer = || lease.standing.read(|standing| standing.at(uptime()).is_some());
         if !args.standby
             && timeout(STARTED, lease.standing.subscribe().changed()).await.is_ok()
             && is_writer()
@@ -63,7 +64,7 @@ impl Health {
                 }
             }
             is_first = false;
-            let calm = || RECOVERED.max(2 * self.0.borrow().last_run);
+            let calm = || RECOVERED.max(2 * self.0.read(|failures| failures.last_run));
             while timeout(calm(), failures.changed()).await.is_ok() {}
             self.0.send_replace(Failures::default());
         }

@@ -7,6 +7,7 @@ use std::convert::Infallible;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::pb::v1 as pb;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -106,7 +107,7 @@ impl Lease {
 
     /// The grant whose withdrawal can be acknowledged now.
     fn releasable(&self) -> Option<Grant> {
-        let standing = *self.standing.borrow();
+        let standing = self.standing.current();
         (standing.is_owed && !self.is_writing.load(Ordering::Relaxed)).then_some(standing.grant)
     }
 
@@ -161,7 +162,8 @@ impl Lease {
         released?;
         let offered = answer.grant.filter(|grant| grant.state() == pb::GrantState::Active);
         if offered.is_some_and(|it| {
-            Grant { generation: it.generation, epoch: it.epoch } < self.standing.borrow().grant
+            Grant { generation: it.generation, epoch: it.epoch }
+                < self.standing.read(|standing| standing.grant)
         }) {
             return Err(Failure::error(
                 "the cluster offers a writer lease with an older epoch than this guard has \
@@ -244,7 +246,7 @@ mod tests {
     }
 
     fn epoch_at(lease: &Lease, now: u64) -> Option<u64> {
-        lease.standing.borrow().at(second(now)).map(|(grant, _)| grant.epoch)
+        lease.standing.read(|standing| standing.at(second(now)).map(|(grant, _)| grant.epoch))
     }
 
     #[test]

@@ -14,6 +14,7 @@ use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use holdfast_types::time::millis;
+use holdfast_watch::WatchExt as _;
 use rustix::process::Pid;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
@@ -92,7 +93,7 @@ pub(super) async fn supervise(args: &Args, lease: &Lease, health: &Health) -> Ou
         args.tell("waiting for the lease");
     }
     loop {
-        let held = lease.standing.borrow().at(uptime());
+        let held = lease.standing.read(|standing| standing.at(uptime()));
         if held.is_none() && !args.standby {
             if news.is_told_within(IDLE).await {
                 return Ok(Exit::Success);
@@ -165,7 +166,7 @@ impl Running {
     /// Returns when no process of the program exists.
     async fn run(mut self, args: &Args, news: &mut GuardEvent) -> End {
         let end = loop {
-            let standing = *news.standing.borrow();
+            let standing = news.standing.current();
             if let Some(end) = self.look(&standing) {
                 break end;
             }

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use futures_util::stream::{self, BoxStream};
+use holdfast_watch::WatchExt as _;
 use holdfast_wire::pb::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use holdfast_wire::pb::v1::registry_service_server::{RegistryService, RegistryServiceServer};
 use holdfast_wire::pb::v1::resource_service_server::{ResourceService, ResourceServiceServer};
@@ -45,7 +46,7 @@ impl Taker {
     /// What it answers to its next beat.
     async fn answer(&self) -> Result<pb::HeartbeatResponse, Status> {
         self.heard.send_modify(|heard| *heard += 1);
-        let number = *self.heard.borrow();
+        let number = self.heard.current();
         let is_first = number == 1;
         let refused = |ttl_ms| pb::HeartbeatResponse { ttl_ms, ..Default::default() };
         Ok(match self.manner {
