@@ -28,7 +28,7 @@ pub(crate) struct ConsoleSessions {
 impl ConsoleSessions {
     /// Sessions stay local to one process until the cluster can record that they have ended.
     fn are_shared(&self) -> bool {
-        self.single_sign_on.group.view().current().answers.logic_version >= SEVERAL_ISSUERS
+        self.single_sign_on.group.logic_version() >= SEVERAL_ISSUERS
     }
 
     /// Returns the keys with which all agents seal and open sessions.

@@ -89,7 +89,8 @@ async fn follow(group: &Group, tls: &CertificateReloader) {
     let mut stored = Revoked::read(tls.data_dir());
     let (mut known, mut views, mut has_failed) = (stored.clone(), group.steady_view(), false);
     loop {
-        let (view, relayed) = (views.current(), group.relayed().current());
+        let view = views.current();
+        let relayed = group.relayed().current();
         known.learn(&view);
         known.learn(&relayed);
         tls.enforce_revocations(known.list());

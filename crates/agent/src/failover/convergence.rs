@@ -271,7 +271,8 @@ impl TrackedChange {
             return Round::Over(Ending::Superseded);
         }
         let looked = self.outside.sample(lookup, &zone).await;
-        let (view, after) = (self.view.current(), since.elapsed());
+        let view = self.view.current();
+        let after = since.elapsed();
         let Some(status) = view.services.get(service) else { return Round::Gone };
         if !stands(&view, service, epoch) {
             return Round::Over(Ending::Superseded);

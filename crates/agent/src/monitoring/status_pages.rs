@@ -97,7 +97,8 @@ impl StatusPagePublisher {
             tracing::debug!(%error, "cannot update the status pages");
             return view;
         }
-        let (view, at) = (self.group.view().current(), self.clock.now());
+        let view = self.group.view().current();
+        let at = self.clock.now();
         let mut ready = Vec::new();
         let kept: Vec<_> = pages(&view).filter(|(_, page)| self.keeps(page)).collect();
         for (name, page) in kept {

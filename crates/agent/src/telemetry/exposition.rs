@@ -68,7 +68,8 @@ impl Exposition {
             let Some(view) = view else { return limited(&self.handle.render(), &self.limits) };
             let (mut computed, mut services) = self.pages_of(&view, self.clock.now());
             if let Some(facts) = self.region.running() {
-                let (group, view) = (facts.group(), facts.group().view().current());
+                let group = facts.group();
+                let view = group.view().current();
                 let more = self.pages_of(&view, group.known_until());
                 computed = groups::joined(&computed, group.id(), &more.0);
                 services = groups::joined(&services, group.id(), &more.1);

@@ -114,7 +114,8 @@ pub(super) fn list(
 ) -> Result<Response<pb::ListApiTokensResponse>, Status> {
     let actor = Call::of(request)?.caller.actor;
     let global = context.heir.as_ref().map_or(&context.deps.agreement, |heir| &heir.global);
-    let (view, now) = (global.view().current(), global.time());
+    let view = global.view().current();
+    let now = global.time();
     let all = ApiToken::may_list_all(&view.rights, &actor);
     let tokens = view.credentials.api_tokens.values().map(|stored| &stored.token);
     let tokens = tokens.filter(|token| {

@@ -115,7 +115,7 @@ impl WatchTask {
     }
 
     fn publish(&self, state: ServiceState) {
-        let has_changed = self.sender.current() != state;
+        let has_changed = self.sender.read(|published| *published != state);
         if has_changed {
             self.sender.send_replace(state);
         }

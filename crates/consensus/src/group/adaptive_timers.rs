@@ -297,8 +297,8 @@ impl Group {
 
     /// The members that this one exchanges the log with.
     fn partners(&self) -> Vec<MemberStatus> {
-        let (me, mut members) =
-            (self.0.config.me.id, self.0.status.read(|status| status.members.clone()));
+        let me = self.0.config.me.id;
+        let mut members = self.0.status.read(|status| status.members.clone());
         let votes = members.iter().any(|one| one.id == me && one.voter);
         members.retain(|one| one.id != me && (votes || one.voter));
         members

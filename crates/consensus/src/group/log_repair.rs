@@ -314,7 +314,7 @@ impl Group {
     ///
     /// The next start replaces the state with theirs.
     pub fn distrust(&self, reason: &str) {
-        let index = self.0.machine.progress().read(|progress| progress.applied);
+        let index = self.0.machine.applied_index();
         if self.0.machine.halted().current().is_some() {
             return;
         }
@@ -335,7 +335,7 @@ impl Group {
         let entries = entries.iter().map(|entry| codec::encode_entry(entry).into()).collect();
         let committed = self.0.status.read(|status| status.committed);
         // Read first, so that an entry that was applied after a stop is reported with that stop.
-        let applied = self.0.machine.progress().read(|progress| progress.applied);
+        let applied = self.0.machine.applied_index();
         let (monitoring_panicked, monitoring_stopped_in) =
             self.0.machine.monitoring_panics().read(|panics| {
                 let agreed = panics.agreed.iter().rfind(|(index, _)| *index == from);

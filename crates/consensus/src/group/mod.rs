@@ -270,7 +270,7 @@ impl Group {
             match tokio::time::timeout_at(until, caught_up).await {
                 Ok(Ok(_)) => Ok(index),
                 _ => {
-                    let applied = self.0.machine.progress().read(|progress| progress.applied);
+                    let applied = self.0.machine.applied_index();
                     Err(ReadError::Behind { applied, wanted: index })
                 }
             }
@@ -335,7 +335,7 @@ impl Group {
     /// The names in log entries that this agent has not applied, and that may be committed.
     pub fn names_ahead(&self) -> BTreeSet<DnsName> {
         let Some(log) = &self.0.log else { return BTreeSet::new() };
-        let applied = self.0.machine.progress().read(|progress| progress.applied);
+        let applied = self.0.machine.applied_index();
         let entries = log.entries(applied + 1, u64::MAX, usize::MAX).unwrap_or_default();
         let payloads = entries.into_iter().filter_map(|entry| match entry.payload {
             EntryPayload::Normal(blob) => holdfast_wire::entry::decode(&blob.0).ok(),

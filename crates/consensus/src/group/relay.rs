@@ -270,9 +270,7 @@ impl Relay {
     /// Locks the copy, and first brings it up to the replica's state.
     fn lock<'a>(&self, copy: &'a Mutex<Copy>) -> MutexGuard<'a, Copy> {
         let mut copy = copy.lock();
-        if copy.follows_own
-            && copy.next <= self.machine.progress().read(|progress| progress.applied)
-        {
+        if copy.follows_own && copy.next <= self.machine.applied_index() {
             *copy = Copy { panicked_at: copy.panicked_at, ..self.copy() };
         }
         copy

@@ -16,7 +16,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_types::AgentId;
-use holdfast_watch::WatchExt as _;
 use holdfast_wire::peer::{MAX_CHUNK_BYTES, PeerRefusal};
 use openraft::AsyncRuntime as _;
 use tokio::sync::{Mutex, Semaphore};
@@ -104,7 +103,7 @@ impl Group {
         let call: SnapshotPartCall = decode("request for the state", body).map_err(malformed)?;
         // The state of a member that has stopped may be the reason.
         self.raft().map_err(internal)?;
-        if self.0.machine.progress().read(|progress| progress.applied) < call.reach {
+        if self.0.machine.applied_index() < call.reach {
             return Err(internal("this member is also lagging"));
         }
         let mut offer = self.0.offer.0.lock().await;

@@ -27,7 +27,7 @@ pub(super) fn follow(raft: &Raft) -> Roles {
     drop(Rt::spawn(async move {
         while metrics.changed().await.is_ok() {
             let current = metrics.read_and_update(without_contact);
-            if current != sender.current() {
+            if sender.read(|published| *published != current) {
                 sender.send_replace(current);
             }
         }

@@ -331,7 +331,7 @@ impl Group {
         // Members measure round trips by this answer, so theirs must not wait for what is being applied.
         let is_member = self.0.machine.view().current().members.contains(&message.from);
         reply.former = !is_member && self.0.machine.is_former(message.from);
-        reply.applied = Some(self.0.machine.progress().read(|progress| progress.applied));
+        reply.applied = Some(self.0.machine.applied_index());
         reply.has_entered = has_entered;
         reply.is_restarting = self.0.renewal.is_cancelled() || self.ready(message).is_err();
         reply.stall_ms = self.0.stalls.longest_ms();

@@ -193,6 +193,11 @@ impl StateMachine {
         self.0.progress.subscribe()
     }
 
+    /// The index of the last applied entry whose result has been published.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.0.progress.read(|progress| progress.applied)
+    }
+
     pub(crate) fn halted(&self) -> watch::Receiver<Option<String>> {
         self.0.halted.subscribe()
     }

@@ -8,7 +8,6 @@
 use std::io::{Error, Result};
 
 use holdfast_state::{Command, OpinionLog, State};
-use holdfast_watch::WatchExt as _;
 use openraft::EntryPayload;
 
 use super::{Machine, Panic, Stage, StateMachine, contain, take_membership};
@@ -75,7 +74,7 @@ impl StateMachine {
             state = State::restore(holdfast_wire::snapshot::decode(&body).map_err(Error::other)?);
             applied = meta.last_log_id;
         }
-        let published = self.0.progress.read(|progress| progress.applied);
+        let published = self.applied_index();
         let mut entries = Vec::new().into_iter();
         for index in applied.map_or(0, |id| id.index + 1)..end {
             if entries.len() == 0 {

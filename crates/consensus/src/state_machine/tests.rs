@@ -106,15 +106,11 @@ async fn an_entry_that_is_not_understood_stops_the_group_and_leaves_the_view() {
 
     let halted = machine.halted().current().expect("it says so");
     assert!(halted.contains("index 3"), "{halted}");
-    assert_eq!(
-        machine.progress().read(|progress| progress.applied),
-        2,
-        "what came before it is applied"
-    );
+    assert_eq!(machine.applied_index(), 2, "what came before it is applied");
     assert_ne!(machine.view().current().audit, view.audit);
     let next = normal(1, 4, &mutation(4));
     assert!(apply(&mut machine, vec![next]).await.is_err(), "nothing is applied after it");
-    assert_eq!(machine.progress().read(|progress| progress.applied), 2);
+    assert_eq!(machine.applied_index(), 2);
 }
 
 #[tokio::test]

@@ -77,7 +77,8 @@ impl LastKnownGood {
         shutdown: CancellationToken,
     ) {
         while saved.changed().await.is_ok() {
-            let (file, view) = (self.clone(), saved.current_and_update());
+            let file = self.clone();
+            let view = saved.current_and_update();
             let mut pause = interval(&view);
             if let Err(error) = blocking(move || file.save_copy(&view)).await {
                 tracing::warn!(error = %explained(&error), "cannot update the last-known-good copy for earlier releases");

@@ -191,7 +191,8 @@ impl Keyring {
     }
 
     async fn report(&self, keys: Vec<SealingKeyId>) {
-        let (agent, view) = (self.config.node.id, self.group.view().current());
+        let agent = self.config.node.id;
+        let view = self.group.view().current();
         let is_heard =
             view.answers.logic_version >= SEALING_KEY_ROTATION && view.agents.contains_key(&agent);
         if !is_heard || view.sealing.held_by(agent) == keys {

@@ -168,7 +168,7 @@ impl Reporter {
 
     /// Sends what there is to say; returns how long to wait for something new.
     async fn report(&self, leader: Option<AgentId>, progress: &mut Progress) -> Duration {
-        let reasons = self.group.view().current().answers.logic_version >= ABSTENTION_REASONS;
+        let reasons = self.group.logic_version() >= ABSTENTION_REASONS;
         let news = reasons && !std::mem::replace(&mut progress.reasons, reasons);
         let signs = self.signer().is_some();
         let news = (signs && !std::mem::replace(&mut progress.signs, signs)) || news;
@@ -206,7 +206,7 @@ impl Reporter {
 
     /// Returns what signs, once the group accepts signatures. It would refuse a report with one before.
     fn signer(&self) -> Option<&ReportSigner> {
-        let version = self.group.view().current().answers.logic_version;
+        let version = self.group.logic_version();
         self.signer.as_ref().filter(|_| version >= SIGNED_VOTES)
     }
 
@@ -337,7 +337,7 @@ impl Reporter {
         mut observations: Vec<Observation>,
         progress: &mut Progress,
     ) -> Result<BulletinReply, String> {
-        let version = self.group.view().current().answers.logic_version;
+        let version = self.group.logic_version();
         if version < FAILURE_RATIO {
             observations.iter_mut().for_each(|observation| observation.failure_percent = 0);
         }

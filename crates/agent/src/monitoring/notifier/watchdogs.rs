@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_consensus::{Group, RaftRole};
+use holdfast_consensus::Group;
 use holdfast_notify::{Courier, Delivery, Secret};
 use holdfast_ops::alert::{Destination, Outbox, OutboxPlace, PendingNotification};
 use holdfast_ops::resource::{ResourceKey, ResourceKind, ResourceSpec, Resources};
@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::quotas::notification_quota;
 use crate::access::secrets::unsealed;
+use crate::context::is_leader;
 use crate::context::tasks::Tasks;
 
 /// Pause between two looks, shorter than any interval between calls.
@@ -108,8 +109,7 @@ impl WatchdogPinger {
     ///
     /// Without a quorum, a leader gets no permission to notify.
     fn has_duty(&self) -> bool {
-        let leads = self.group.status().read(|status| status.role) == RaftRole::Leader;
-        leads && has(&self.group.view().current(), ResourceKind::Watchdog)
+        is_leader(&self.group) && has(&self.group.view().current(), ResourceKind::Watchdog)
     }
 
     /// Begins each call that is due.

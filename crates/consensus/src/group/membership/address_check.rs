@@ -10,7 +10,6 @@ use bytes::Bytes;
 use holdfast_state::cluster::membership::{Member, MembershipChange};
 use holdfast_state::{ActorKind, Command, Outcome, Rejection};
 use holdfast_types::AgentId;
-use holdfast_watch::WatchExt as _;
 use holdfast_wire::command::Proposal;
 use holdfast_wire::peer::{PeerAddress, RefusalReason, WireError};
 use tokio::time::Instant;
@@ -85,7 +84,7 @@ impl Group {
                 "specify the agent's own peer address, which is listen.peer in its configuration",
             ),
         };
-        let index = machine.progress().read(|progress| progress.applied);
+        let index = machine.applied_index();
         let refused = Rejection::Membership { problem, next_step: next_step.to_owned() };
         Err(Outcome { index, result: Err(refused) })
     }

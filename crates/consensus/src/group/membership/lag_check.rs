@@ -62,7 +62,7 @@ impl Group {
             // The state may not know its roles yet.
             Err(Unfit::NoVoter) => {
                 let result = Err(Rejection::no_voter(*id));
-                return Err(Outcome { index: self.applied_here(), result });
+                return Err(Outcome { index: self.0.machine.applied_index(), result });
             }
             Ok(None) => return Ok(()),
             Ok(Some(lag)) => {
@@ -76,7 +76,7 @@ impl Group {
         };
         let (problem, next_step) = (format!("agent {id} {problem}"), next_step.to_owned());
         let refused = Rejection::Membership { problem, next_step };
-        Err(Outcome { index: self.applied_here(), result: Err(refused) })
+        Err(Outcome { index: self.0.machine.applied_index(), result: Err(refused) })
     }
 
     /// The proposal with the first voter that keeps up as the next leader, where it names none.
@@ -114,7 +114,7 @@ impl Group {
         let until = (begun + PATIENCE).min(begun + until.saturating_duration_since(begun) / 2);
         let mut told = Err(Unfit::Silent);
         loop {
-            let goal = self.applied_here();
+            let goal = self.0.machine.applied_index();
             let in_time = (Instant::now() + KEEPS_UP + self.leeway()).min(until);
             loop {
                 match self.applied_by(peer).await {
@@ -129,13 +129,9 @@ impl Group {
                 tokio::time::sleep(IDENTIFY_PAUSE).await;
             }
             if Instant::now() >= until {
-                return Ok(Some(self.applied_here().saturating_sub(told?)));
+                return Ok(Some(self.0.machine.applied_index().saturating_sub(told?)));
             }
         }
-    }
-
-    fn applied_here(&self) -> u64 {
-        self.0.machine.progress().read(|progress| progress.applied)
     }
 
     /// Up to which entry the member has applied the log, where it says so. Errors: it is unfit.
