@@ -1,7 +1,6 @@
 //! One nginx, on one port of all addresses of a site. Its responses contain the site's region.
 
 use std::net::{Ipv4Addr, TcpStream};
-use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -54,8 +53,10 @@ impl Nginx {
     /// Starts the server, and waits until it listens.
     pub(crate) fn start(&mut self) -> Result<()> {
         let log = self.dir.join("log");
-        let mut command = self.host.command("nginx");
-        command.args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(&self.dir).process_group(0);
+        // Linux divides processor time among sessions. In this program's session, all servers
+        // together would get one agent's share, and miss the probes' timeout on a busy machine.
+        let mut command = self.host.command("setsid");
+        command.args(["nginx", "-e", "stderr", "-c", "nginx.conf", "-p"]).arg(&self.dir);
         self.master = Some(Process::start("nginx", &mut command, &log)?);
         let connect = || Ok(TcpStream::connect((Ipv4Addr::LOCALHOST, self.port))?);
         let listening = self.host.inside(|| poll::until("starting nginx", START_LIMIT, connect));
