@@ -55,6 +55,7 @@ impl Nginx {
         let log = self.dir.join("log");
         // Linux divides processor time among sessions. In this program's session, all servers
         // together would get one agent's share, and miss the probes' timeout on a busy machine.
+        // The new session is also the process group that `signal_all` signals.
         let mut command = self.host.command("setsid");
         command.args(["nginx", "-e", "stderr", "-c", "nginx.conf", "-p"]).arg(&self.dir);
         self.master = Some(Process::start("nginx", &mut command, &log)?);
