@@ -11,7 +11,6 @@ use super::Deployment;
 use super::agents::{Agents, resource};
 use super::nginx::{HTTPS, Nginx};
 use super::site::{PRIMARY, STANDBY};
-use crate::parallel;
 
 const README: Guide = Guide(include_str!("../../../README.md"));
 pub(super) const README_ZONE: &str = "example.test";
@@ -19,7 +18,6 @@ pub(super) const README_ZONE: &str = "example.test";
 pub(crate) const EXTERNAL_ZONE: &str = "provider.test";
 const README_SERVICE: &str = "store";
 const FIRST_PORT: u16 = 10_000;
-const CONCURRENT_APPLIES: usize = 8;
 
 /// Where the definition of a service comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,8 +134,10 @@ fn create_alike<'a>(
             .replace(&format!(":{port}\""), &format!(":{}\"", service.port))
     };
     let copies: Vec<String> = services.map(copy).collect();
-    let files = copies.chunks(copies.len().div_ceil(CONCURRENT_APPLIES).max(1));
-    parallel::map(files, |file| agents.apply(&format!("[{}]", file.join(",")))).map(drop)
+    if copies.is_empty() {
+        return Ok(());
+    }
+    agents.apply(&format!("[{}]", copies.join(",")))
 }
 
 pub(crate) fn export(agents: &Agents, service: &str) -> Result<Value> {
