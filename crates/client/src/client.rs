@@ -126,6 +126,8 @@ pub struct Client {
     has_explicit_timeout: bool,
     /// How old the answers are, where no quorum confirms them.
     as_of: AsOf,
+    /// Whether its reads fail without a quorum, instead of returning stale data.
+    requires_quorum: bool,
     /// What is said of each change.
     note: Option<ChangeNote>,
     intent: Option<Hash>,
@@ -167,6 +169,7 @@ impl Client {
             patience: Duration::MAX,
             has_explicit_timeout: false,
             as_of: AsOf::default(),
+            requires_quorum: false,
             note: None,
             intent: None,
             aim: GroupTarget::default(),
@@ -224,6 +227,7 @@ impl Client {
         Ok(Self {
             has_explicit_timeout: self.has_explicit_timeout,
             as_of,
+            requires_quorum: self.requires_quorum,
             aim,
             note,
             intent: self.intent,
@@ -247,6 +251,7 @@ impl Client {
             patience: self.patience,
             has_explicit_timeout: self.has_explicit_timeout,
             as_of: self.as_of.clone(),
+            requires_quorum: self.requires_quorum,
             note: self.note.clone(),
             intent: self.intent,
             aim: self.aim.clone(),
@@ -306,6 +311,16 @@ impl Client {
     /// How old the answers are, once one was not confirmed by a quorum.
     pub fn as_of(&self) -> &AsOf {
         &self.as_of
+    }
+
+    /// Makes reads fail without a quorum. Use it if a change depends on what is read.
+    #[must_use]
+    pub fn requiring_quorum(self) -> Self {
+        Self { requires_quorum: true, ..self }
+    }
+
+    pub(crate) fn requires_quorum(&self) -> bool {
+        self.requires_quorum
     }
 
     /// The connection it uses.

@@ -6,7 +6,8 @@
 //! ```
 //!
 //! Operators need reads most when changes are impossible. `--stale` skips the wait for a quorum. A
-//! watcher is warned when its member falls behind.
+//! watcher is warned when its member falls behind. A command that bases a change on what it reads
+//! turns the fallback off with [`Client::requiring_quorum`].
 
 use std::pin::pin;
 use std::time::Duration;
@@ -60,7 +61,7 @@ pub async fn read_without_stale_warning<T>(
     if stale {
         seek_quorum(client).await;
     }
-    if !stale && client.as_of().get().is_none() {
+    if !stale && (client.requires_quorum() || client.as_of().get().is_none()) {
         let fresh = client.call(what, async |channel| {
             attempt(channel, pb::Consistency::Linearizable as i32).await
         });
@@ -71,7 +72,7 @@ pub async fn read_without_stale_warning<T>(
                     return Ok((answer.value, false));
                 }
             }
-            () = await_quorum_loss(client) => {}
+            () = await_quorum_loss(client), if !client.requires_quorum() => {}
         }
         seek_quorum(client).await;
         client.begin_again();
@@ -103,7 +104,7 @@ pub async fn with_quorum<T>(
         }
     };
     match answer {
-        Err(failure) if failure.exit() == Exit::Unavailable => {
+        Err(failure) if failure.exit() == Exit::Unavailable && !client.requires_quorum() => {
             let is_heard = is_heard
                 || failure.reason().is_some()
                 || any_member_responds(client, client.remaining().max(STATUS_TIMEOUT)).await;

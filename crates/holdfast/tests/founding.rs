@@ -247,6 +247,36 @@ fn a_forced_recovery_of_the_global_group_leaves_the_region_group_running() {
 }
 
 #[test]
+#[ignore = "slow; .ci/long runs it"]
+fn no_change_is_based_on_the_state_of_an_agent_without_a_quorum() {
+    let sandbox = Sandbox::new();
+    let ns1 = Host::new(&sandbox, "ns1", "eu");
+    let _survivor = ns1.set_up("init");
+    let lost = [("ns2", "us"), ("ns3", "ap")].map(|(name, region)| {
+        Host::new(&sandbox, name, region).set_up("join --token-file ns1/join.token")
+    });
+    ns1.succeeds("apply -f all.yaml");
+    ns1.succeeds("zone create other.test");
+    let exported = ns1.run("zone export other.test");
+    fs::write(sandbox.dir.path().join("other.zone"), exported.stdout).expect("writable");
+    drop(lost);
+    ns1.shows("override list", "this is the local state");
+
+    for line in [
+        "override clear --service shop",
+        "dns ttl restore shop",
+        "drill abort 1",
+        "zone import other.zone",
+        "zone name-servers other.test --follow-members",
+    ] {
+        // A read falls back to the local state after one second.
+        let done = ns1.run(&format!("{line} --timeout 2s"));
+        assert_eq!(done.status.code(), Some(4), "{line}: {}", text(&done));
+        assert!(!text(&done).contains("local state"), "{line}: {}", text(&done));
+    }
+}
+
+#[test]
 fn doctor_reports_a_rotation_until_its_ca_is_removed() {
     let sandbox = Sandbox::new();
     let ns1 = Host::new(&sandbox, "ns1", "eu");

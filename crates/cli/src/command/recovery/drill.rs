@@ -248,7 +248,7 @@ async fn show(args: &ReportArgs, session: &Session) -> Outcome {
 }
 
 async fn abort(args: AbortArgs, session: &Session) -> Outcome {
-    let client = session.client()?;
+    let client = session.client()?.requiring_quorum();
     let (id, drill) = match (get(&client, &args.run, false).await, args.run.parse::<u64>()) {
         (Ok((_, run)), _) => (run.id, format!("drill {}", run.drill)),
         // A team with limited reads may abort its drill, although it cannot read it.

@@ -34,7 +34,7 @@ pub(super) async fn resolved(mut args: SetArgs, session: &Session) -> Result<Set
 
 /// Clears every override of a service.
 pub(super) async fn clear(id: &ServiceId, reason: &str, session: &Session) -> Outcome {
-    let client = session.client()?;
+    let client = session.client()?.requiring_quorum();
     // A misspelt name must not look like a service without overrides.
     service::get(&client, id, false).await?;
     let listed = fetch(&client, Some(id), false).await?;

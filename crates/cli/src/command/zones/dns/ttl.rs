@@ -387,7 +387,7 @@ fn list_page(orders: &[pb::Override], now: Timestamp) -> Page {
 }
 
 async fn restore(args: RestoreArgs, session: &Session) -> Outcome {
-    let mut client = session.client()?;
+    let mut client = session.client()?.requiring_quorum();
     let service = service_of(&client, &args.name).await?;
     let orders = orders(&client, &service.to_string()).await?;
     if orders.is_empty() {

@@ -37,6 +37,7 @@ pub(super) async fn run(args: &Args, session: &Session) -> Outcome {
     let client = session.client()?.about(Some(format!("name/{}", args.zone)));
     let mut warning = None;
     if args.follow_members {
+        let client = client.apart().requiring_quorum();
         warning = clear_declared_name_servers(&client, &args.zone, session).await?;
     }
     let answer = super::get(&client.apart(), args.zone.as_str(), false).await?;

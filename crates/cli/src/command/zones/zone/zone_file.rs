@@ -77,7 +77,7 @@ pub(crate) struct ExportArgs {
 /// Declares the zone that a file holds.
 pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
     let mut zone = read_and_note(&args.file, args.zone.as_ref())?;
-    let client = args.note.on(session.client()?).await?;
+    let client = args.note.on(session.client()?.requiring_quorum()).await?;
     if let Some(stored) = existing(zone::get(&client, zone.name.as_str(), false).await)? {
         let served = name_servers::served(&stored)?;
         let stored: Zone = export::decode("zone", stored.zone)?;
