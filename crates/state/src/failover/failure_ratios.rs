@@ -63,6 +63,14 @@ impl EndpointState {
         percents.into_iter().nth_back(spec.failures_needed().saturating_sub(1)).unwrap_or(0)
     }
 
+    /// Returns `true` if the last ejection ended less than a hold-down ago.
+    ///
+    /// The endpoint may have looked clean only because it had no traffic, its check changed, or
+    /// its observers restarted.
+    fn is_on_probation(&self, spec: &Service, now: Timestamp) -> bool {
+        self.reinstated_at.is_some_and(|at| now < at + spec.failover.hold_down)
+    }
+
     /// Returns `true` if the endpoint is down or ejected.
     pub(crate) fn is_down_or_ejected(&self) -> bool {
         self.verdict == Verdict::Down || self.ejected
@@ -83,7 +91,7 @@ impl ServiceState {
         records: &[Intent],
         at: Timestamp,
     ) {
-        let chosen = self.choose_ejections(footings, records);
+        let chosen = self.choose_ejections(footings, records, at);
         for (name, endpoint) in &mut self.endpoints {
             if !chosen.contains(name) && !endpoint.ejected && endpoint.reinstated_at.is_none() {
                 continue;
@@ -104,9 +112,9 @@ impl ServiceState {
                 footing.judged = Verdict::Down;
             } else if let Some(reinstated_at) = endpoint.reinstated_at {
                 footing.up_since = footing.up_since.map(|since| since.max(reinstated_at));
-                // It may look clean only because it had no traffic, or the observers restarted.
-                footing.flapping |= !endpoint.is_down_or_failing_probes()
-                    && at < reinstated_at + self.spec.failover.hold_down;
+                // One that is not clean would have been ejected again, unless it is needed.
+                footing.flapping |= endpoint.is_on_probation(&self.spec, at)
+                    && endpoint.failure_percent(&self.spec) == 0;
             }
         }
     }
@@ -115,6 +123,7 @@ impl ServiceState {
         &self,
         footings: &BTreeMap<EndpointName, EndpointHealth>,
         records: &[Intent],
+        now: Timestamp,
     ) -> BTreeSet<EndpointName> {
         if !self
             .endpoints
@@ -143,6 +152,7 @@ impl ServiceState {
                 families: AddressFamily::ALL.map(|it| self.hosts.has(&endpoint.address, it)),
                 failure_percent,
                 is_ejected: state.ejected && failure_percent > 0,
+                is_on_probation: state.is_on_probation(&self.spec, now),
             })
         });
         ejection::ejected_endpoints(&self.spec, &candidates.collect::<Vec<_>>())
