@@ -11,6 +11,7 @@ use self::Kind::{BelowMinUp, Failback, Failover, NewEndpoint, WithinPool};
 use super::{DraftDecision, Pipeline, RoutingMemory};
 use crate::decision::{Basis, BlockReason, Cause, Selection, Served};
 use crate::intent::{IntentEffect, Precedence};
+use crate::quorum::Verdict;
 use crate::selection::Blocked;
 
 /// What a change does to clients.
@@ -280,13 +281,18 @@ fn flap_damping_gate(pipeline: &Pipeline<'_>, change: &ProposedAnswerChange<'_>)
             !pipeline.has_family(&endpoint.address, it) || pipeline.has_family(&peer.address, it)
         })
     };
+    // A peer that is served does not lose its health by a change of its check.
+    let is_healthy = |peer: &&Endpoint| match pipeline.last_verdict(&peer.name) {
+        Verdict::Unknown => pipeline.is_usable(peer, change.memory),
+        Verdict::Up | Verdict::Down => pipeline.health(&peer.name).can_serve(),
+    };
     let healthy: Vec<&Endpoint> = spec
         .pools
         .iter()
         .filter(|other| counts_all_pools || other.name == pool.name)
         .flat_map(|pool| &pool.endpoints)
         .filter(has_same_families)
-        .filter(|peer| pipeline.health(&peer.name).can_serve())
+        .filter(is_healthy)
         .collect();
     let waiting = healthy
         .iter()
