@@ -58,13 +58,13 @@ pub async fn read_without_stale_warning<T>(
     attempt: impl AsyncFn(Channel, i32) -> Result<Response<T>, Status>,
 ) -> Result<(T, bool), Failure> {
     let what = what.as_ref();
+    let consistent = async |channel| attempt(channel, pb::Consistency::Linearizable as i32).await;
     if stale {
         seek_quorum(client).await;
-    }
-    if !stale && (client.requires_quorum() || client.as_of().get().is_none()) {
-        let fresh = client.call(what, async |channel| {
-            attempt(channel, pb::Consistency::Linearizable as i32).await
-        });
+    } else if client.requires_quorum() {
+        return Ok((client.call(what, consistent).await?.value, false));
+    } else if client.as_of().get().is_none() {
+        let fresh = client.call(what, consistent);
         tokio::select! {
             biased;
             answer = with_quorum(client, fresh) => {
@@ -72,7 +72,7 @@ pub async fn read_without_stale_warning<T>(
                     return Ok((answer.value, false));
                 }
             }
-            () = await_quorum_loss(client), if !client.requires_quorum() => {}
+            () = await_quorum_loss(client) => {}
         }
         seek_quorum(client).await;
         client.begin_again();
@@ -104,7 +104,7 @@ pub async fn with_quorum<T>(
         }
     };
     match answer {
-        Err(failure) if failure.exit() == Exit::Unavailable && !client.requires_quorum() => {
+        Err(failure) if failure.exit() == Exit::Unavailable => {
             let is_heard = is_heard
                 || failure.reason().is_some()
                 || any_member_responds(client, client.remaining().max(STATUS_TIMEOUT)).await;

@@ -266,6 +266,7 @@ fn no_change_is_based_on_the_state_of_an_agent_without_a_quorum() {
         "override clear --service shop",
         "dns ttl restore shop",
         "drill abort 1",
+        "switchover shop --reason test",
         "zone import other.zone",
         "zone name-servers other.test --follow-members",
     ] {

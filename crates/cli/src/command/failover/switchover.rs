@@ -49,6 +49,7 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args, session: &Session) -> Outcome {
     let id = &args.service;
     let client = client_supporting_version(&session.client()?, DURABLE_WRITERS).await?;
+    let client = client.requiring_quorum();
     let pool = match &args.to {
         Some(pool) => pool.to_string(),
         None => only_standby(&client, id).await?,
