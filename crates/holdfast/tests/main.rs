@@ -25,3 +25,4 @@ mod support_bundle;
 mod teams;
 mod version;
 mod warnings;
+mod zone_import;

@@ -12,6 +12,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use holdfast_types::DnsName;
+use holdfast_types::hash::Hash;
 use holdfast_types::spec::{Record, Zone};
 use holdfast_types::zone::copied::is_newer;
 use holdfast_types::zone::presentation::{
@@ -77,8 +78,13 @@ pub(crate) struct ExportArgs {
 /// Declares the zone that a file holds.
 pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
     let mut zone = read_and_note(&args.file, args.zone.as_ref())?;
-    let client = args.note.on(session.client()?.requiring_quorum()).await?;
-    if let Some(stored) = existing(zone::get(&client, zone.name.as_str(), false).await)? {
+    // The request depends on the stored zone, so its repetition is recognised by the input.
+    let intent = Hash::of(format!("{args:?} {zone:?}").as_bytes());
+    let client = session.client()?.requiring_quorum().with_intent(Some(intent));
+    let client = args.note.on(client).await?;
+    let stored = existing(zone::get(&client, zone.name.as_str(), false).await)?;
+    let stored_revision = stored.as_ref().map_or(0, |stored| stored.revision);
+    if let Some(stored) = stored {
         let served = name_servers::served(&stored)?;
         let stored: Zone = export::decode("zone", stored.zone)?;
         // The import of an export must not freeze the list.
@@ -95,8 +101,16 @@ pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
             ..stored
         };
     }
-    let condition = (args.if_revision, args.dry_run);
-    apply::declare_zone(&client, &zone, condition, &args.note, session).await
+    // Without a condition, the settings that were read could undo a concurrent edit.
+    let condition = (args.if_revision.or(Some(stored_revision)), args.dry_run);
+    match apply::declare_zone(&client, &zone, condition, &args.note, session).await {
+        Err(failure)
+            if args.if_revision.is_none() && failure.reason() == Some("STALE_REVISION") =>
+        {
+            Err(failure.instead("the zone was changed during the import; run the command again"))
+        }
+        outcome => outcome,
+    }
 }
 
 /// Says line by line what a file has otherwise than the zone.
