@@ -1,8 +1,7 @@
 //! Ejection: chooses the endpoints that are up, but fail too many probes to be served.
 //!
 //! An endpoint is ejected only in favour of a clean one, so ejection never empties an answer. It
-//! stays ejected until it is clean itself, or until nothing at least as good is left. During the
-//! hold-down that follows, it counts as failing as soon as it is not clean.
+//! stays ejected until it is clean itself, or until nothing at least as good is left.
 //!
 //! Errors often come from overload, which a smaller pool would make worse. So at most half of the
 //! endpoints that share traffic are ejected, unless all of them fail and another pool can take over.
@@ -27,16 +26,9 @@ pub struct EjectionCandidate<'a> {
     pub failure_percent: u8,
     /// `true` if it was ejected, and has not been clean since.
     pub is_ejected: bool,
-    /// `true` if its last ejection ended less than a hold-down ago.
-    pub is_on_probation: bool,
 }
 
 impl EjectionCandidate<'_> {
-    fn is_failing(&self, limit: u8) -> bool {
-        let has_relapsed = self.is_on_probation && self.failure_percent > 0;
-        self.is_ejected || has_relapsed || self.failure_percent >= limit
-    }
-
     fn can_replace(&self, other: &Self) -> bool {
         let tolerated = if other.is_ejected { other.failure_percent } else { 0 };
         let has_families = self.families.iter().zip(&other.families).all(|(own, its)| own >= its);
@@ -58,11 +50,9 @@ pub fn ejected_endpoints(
     }
     let mut ejected = BTreeSet::new();
     for mut peers in sharing_traffic.into_values() {
-        peers.sort_by_key(|peer| {
-            Reverse((peer.is_ejected, peer.is_failing(limit), peer.failure_percent))
-        });
+        peers.sort_by_key(|peer| Reverse((peer.is_ejected, peer.failure_percent)));
         let worst = peers[0];
-        let failing = peers.partition_point(|peer| peer.is_failing(limit));
+        let failing = peers.partition_point(|it| it.is_ejected || it.failure_percent >= limit);
         let all_are_degraded = peers.iter().all(|peer| peer.failure_percent > 0);
         let pool_has_failed = serves_one_pool && all_are_degraded && failing * 2 > peers.len();
         let count = if pool_has_failed && has_standby(spec, candidates, worst) {

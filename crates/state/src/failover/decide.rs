@@ -58,7 +58,7 @@ impl State {
             service.treat_endpoints_as_up(&excused, &mut health);
             pipeline::apply_overrides(&service.spec, &records, &mut health);
             service.apply_roles(&mut health);
-            service.apply_ejections(work, &mut health, &records, now);
+            let probation_end = service.apply_ejections(work, &mut health, &records, now);
             service.prefer_ready_standbys(&mut health);
             if !is_paused {
                 service.activate_pool_chosen_by_plan(&health);
@@ -87,6 +87,7 @@ impl State {
                 .into_iter()
                 .chain(service.evacuation_retry_time(now))
                 .chain(report_expiry)
+                .chain(probation_end)
                 .min();
             DecisionWithInputs { decision, health, former_records }
         })

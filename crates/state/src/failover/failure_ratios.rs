@@ -2,6 +2,10 @@
 //!
 //! An ejected endpoint keeps the verdict up. Only the selection treats it as down, so leaving it
 //! passes the same gates as any failover.
+//!
+//! An ejected endpoint may look clean only because it has no traffic, or because its ratio restarted
+//! at zero with an observer or a changed check. It is therefore on probation for one hold-down. It
+//! stays out of the answer meanwhile, and any ratio above zero counts as at least the limit.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -63,12 +67,10 @@ impl EndpointState {
         percents.into_iter().nth_back(spec.failures_needed().saturating_sub(1)).unwrap_or(0)
     }
 
-    /// Returns `true` if the last ejection ended less than a hold-down ago.
-    ///
-    /// The endpoint may have looked clean only because it had no traffic, its check changed, or
-    /// its observers restarted.
-    fn is_on_probation(&self, spec: &Service, now: Timestamp) -> bool {
-        self.reinstated_at.is_some_and(|at| now < at + spec.failover.hold_down)
+    /// Returns the end of the endpoint's probation, unless it has passed.
+    fn probation_end(&self, spec: &Service, now: Timestamp) -> Option<Timestamp> {
+        let end = self.reinstated_at? + spec.failover.hold_down;
+        (self.looked_clean && now < end).then_some(end)
     }
 
     /// Returns `true` if the endpoint is down or ejected.
@@ -84,39 +86,47 @@ impl EndpointState {
 
 impl ServiceState {
     /// Ejects and reinstates endpoints, and marks the ejected ones as down for the selection.
+    ///
+    /// Returns the earliest end of an ejected endpoint's probation.
     pub(super) fn apply_ejections(
         &mut self,
         work: &mut ApplyContext<'_>,
         footings: &mut BTreeMap<EndpointName, EndpointHealth>,
         records: &[Intent],
         at: Timestamp,
-    ) {
+    ) -> Option<Timestamp> {
         let chosen = self.choose_ejections(footings, records, at);
+        let mut recheck = None;
         for (name, endpoint) in &mut self.endpoints {
             if !chosen.contains(name) && !endpoint.ejected && endpoint.reinstated_at.is_none() {
                 continue;
             }
             let Some(footing) = footings.get_mut(name) else { continue };
             // An endpoint that fails many probes is down now and then, which ends no ejection.
-            let ejected =
-                chosen.contains(name) || endpoint.ejected && endpoint.verdict == Verdict::Down;
+            let is_down = endpoint.verdict == Verdict::Down;
+            let ejected = chosen.contains(name) || endpoint.ejected && is_down;
+            let failure_percent = endpoint.failure_percent(&self.spec);
             if ejected != endpoint.ejected {
                 endpoint.ejected = ejected;
-                endpoint.reinstated_at = (!ejected).then_some(at);
-                let failure_percent = endpoint.failure_percent(&self.spec);
+                if !ejected {
+                    endpoint.reinstated_at = Some(at);
+                    endpoint.looked_clean = true;
+                }
                 let event =
                     Event::EjectionChanged { endpoint: name.clone(), ejected, failure_percent };
                 work.emit_as_group(Some(&self.spec.id), event);
             }
             if ejected {
                 footing.judged = Verdict::Down;
+                recheck = recheck.into_iter().chain(endpoint.probation_end(&self.spec, at)).min();
             } else if let Some(reinstated_at) = endpoint.reinstated_at {
+                // One that fails probes and is not ejected is needed.
+                endpoint.looked_clean &= is_down || failure_percent == 0;
                 footing.up_since = footing.up_since.map(|since| since.max(reinstated_at));
-                // One that is not clean would have been ejected again, unless it is needed.
-                footing.flapping |= endpoint.is_on_probation(&self.spec, at)
-                    && endpoint.failure_percent(&self.spec) == 0;
+                footing.flapping |= endpoint.probation_end(&self.spec, at).is_some();
             }
         }
+        recheck
     }
 
     fn choose_ejections(
@@ -125,6 +135,7 @@ impl ServiceState {
         records: &[Intent],
         now: Timestamp,
     ) -> BTreeSet<EndpointName> {
+        let Some(limit) = self.spec.failover.max_failure_percent else { return BTreeSet::new() };
         if !self
             .endpoints
             .values()
@@ -145,14 +156,14 @@ impl ServiceState {
                 return None;
             }
             let state = self.endpoints.get(&endpoint.name)?;
-            let failure_percent = state.failure_percent(&self.spec);
+            let measured = state.failure_percent(&self.spec);
+            let has_relapsed = measured > 0 && state.probation_end(&self.spec, now).is_some();
             Some(EjectionCandidate {
                 pool,
                 name: &endpoint.name,
                 families: AddressFamily::ALL.map(|it| self.hosts.has(&endpoint.address, it)),
-                failure_percent,
-                is_ejected: state.ejected && failure_percent > 0,
-                is_on_probation: state.is_on_probation(&self.spec, now),
+                failure_percent: if has_relapsed { measured.max(limit) } else { measured },
+                is_ejected: state.ejected && measured > 0 || has_relapsed,
             })
         });
         ejection::ejected_endpoints(&self.spec, &candidates.collect::<Vec<_>>())

@@ -424,6 +424,8 @@ pub struct EndpointState {
     pub ejected: bool,
     /// End of the last ejection, from which the hold-down runs.
     pub reinstated_at: Option<Timestamp>,
+    /// `true` if that ejection ended because the endpoint looked clean, and it was not needed since.
+    pub looked_clean: bool,
 }
 
 /// Replicated data of one check of an endpoint.

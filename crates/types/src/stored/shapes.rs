@@ -225,7 +225,7 @@ pub(super) const SHAPES: &[Shape] = shapes! {
     Endpoint { name address port weight probe @18 }
     EndpointRole [ Primary Standby Lagging ]
     EndpointState { verdict since checks probed_at @12 role @18 serves_reads @18 never_up @18 flaps @18
-        expected_down @19 ejected @19 reinstated_at @19 }
+        expected_down @19 ejected @19 reinstated_at @19 looked_clean @19 }
     Evacuation { run to actor reason started_at override_rules is_returning pending earlier }
     Event [ ZoneApplied { zone digest } ZoneDeleted { zone } ZoneUpdated { zone key changes unnamed }
         TsigKeyApplied { key algorithm } TsigKeyRemoved { key } ZoneSigningChanged { zone change tags reason }

@@ -547,6 +547,7 @@ fn endpoint((name, state): (&holdfast_types::EndpointName, &EndpointState)) -> p
         expected_down: state.expected_down,
         ejected: state.ejected,
         reinstated_at_ms: state.reinstated_at.map(|at| at.0),
+        looked_clean: state.looked_clean,
     }
 }
 
@@ -565,6 +566,7 @@ fn from_endpoint(
         expected_down: proto.expected_down,
         ejected: proto.ejected,
         reinstated_at: proto.reinstated_at_ms.map(Timestamp),
+        looked_clean: proto.looked_clean,
     };
     Ok((parse("endpoint", &proto.endpoint)?, state))
 }
