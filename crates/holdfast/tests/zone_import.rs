@@ -38,8 +38,7 @@ fn an_import_does_not_undo_a_concurrent_edit() {
         sandbox.printed("apply -f i.yaml", "table");
         let import = import.and_then(|child| child.wait_with_output()).expect("it runs");
 
-        let error = String::from_utf8_lossy(&import.stderr);
-        assert!(import.status.success() || error.contains("changed during the import"), "{error}");
+        assert!(import.status.success(), "{}", String::from_utf8_lossy(&import.stderr));
         let stored = sandbox.printed("get zone i.test", "yaml");
         assert!(stored.contains(&network), "round {round}: {stored}");
     }
@@ -51,7 +50,7 @@ fn an_import_can_be_repeated_under_its_request_id_with_the_same_file_only() {
     let line = format!("{IMPORT} --request-id 0123456789abcdef0123456789abcdef");
     write_zone_file(&sandbox, 1);
     let first = sandbox.printed(&line, "table");
-    assert_eq!(sandbox.printed(&line, "table"), first);
+    assert_eq!(sandbox.printed(&line.replace("i.zone", "./i.zone"), "table"), first);
 
     write_zone_file(&sandbox, 2);
     assert!(!sandbox.run(&line).status.success());

@@ -189,16 +189,19 @@ pub(crate) async fn declare_if(
 }
 
 /// Declares one zone and says what came of it. `client` sends `note` with the change.
+///
+/// Each `request_part` has its own request id.
 pub(crate) async fn declare_zone(
     client: &Client,
     zone: &Zone,
+    request_part: usize,
     condition: Condition,
     note: &history::Note,
     session: &Session,
 ) -> Outcome {
     let (_, validate_only) = condition;
     let client = &client.apart().about(Some(format!("name/{}", zone.name)));
-    let applied = [apply_zone(client, zone, 0, condition).await?];
+    let applied = [apply_zone(client, zone, request_part, condition).await?];
     let waits = applied[0].changed && !validate_only;
     let trial = if waits { Trial::of(client, note).await } else { None };
     session.finish(&report::page(&applied, &[], validate_only, trial.as_ref()))

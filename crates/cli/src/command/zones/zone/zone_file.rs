@@ -22,6 +22,7 @@ use holdfast_wire::pb::v1 as pb;
 use serde_json::json;
 
 use super::name_servers;
+use crate::client::Client;
 use crate::command::resources::{apply, export, history};
 use crate::command::zones::zone;
 use crate::exit::Exit;
@@ -33,6 +34,8 @@ use crate::text_input;
 
 /// The largest file that is read, in bytes.
 const MAX_INPUT: u64 = 64 << 20;
+/// How often an import reads the zone and writes it, if someone else changes it in between.
+const IMPORT_ATTEMPTS: usize = 10;
 
 /// Arguments of `zone import`.
 #[derive(Debug, clap::Args)]
@@ -77,40 +80,39 @@ pub(crate) struct ExportArgs {
 
 /// Declares the zone that a file holds.
 pub(crate) async fn import(args: &ImportArgs, session: &Session) -> Outcome {
-    let mut zone = read_and_note(&args.file, args.zone.as_ref())?;
+    let file = read_and_note(&args.file, args.zone.as_ref())?;
     // The request depends on the stored zone, so its repetition is recognised by the input.
-    let intent = Hash::of(format!("{args:?} {zone:?}").as_bytes());
+    let intent = Hash::of(format!("{file:?} {:?} {:?}", args.if_revision, args.note).as_bytes());
     let client = session.client()?.requiring_quorum().with_intent(Some(intent));
     let client = args.note.on(client).await?;
-    let stored = existing(zone::get(&client, zone.name.as_str(), false).await)?;
-    let stored_revision = stored.as_ref().map_or(0, |stored| stored.revision);
-    if let Some(stored) = stored {
-        let served = name_servers::served(&stored)?;
-        let stored: Zone = export::decode("zone", stored.zone)?;
-        // The import of an export must not freeze the list.
-        if stored.uses_members_as_name_servers()
-            && name_servers::have_same_name_servers(&served, &zone)
-        {
-            zone.name_servers.clear();
+    for attempt in 0..IMPORT_ATTEMPTS {
+        let (zone, revision) = with_stored_settings(&client.apart(), file.clone()).await?;
+        // Without a condition, the settings that were read could undo a concurrent edit.
+        let condition = (args.if_revision.or(Some(revision)), args.dry_run);
+        match apply::declare_zone(&client, &zone, attempt, condition, &args.note, session).await {
+            Err(failure)
+                if args.if_revision.is_none() && failure.reason() == Some("STALE_REVISION") => {}
+            outcome => return outcome,
         }
-        zone = Zone {
-            soa: zone.soa,
-            name_servers: zone.name_servers,
-            ttl: zone.ttl,
-            records: zone.records,
-            ..stored
-        };
     }
-    // Without a condition, the settings that were read could undo a concurrent edit.
-    let condition = (args.if_revision.or(Some(stored_revision)), args.dry_run);
-    match apply::declare_zone(&client, &zone, condition, &args.note, session).await {
-        Err(failure)
-            if args.if_revision.is_none() && failure.reason() == Some("STALE_REVISION") =>
-        {
-            Err(failure.instead("the zone was changed during the import; run the command again"))
-        }
-        outcome => outcome,
+    let message = format!("cannot import zone {}: someone else keeps changing it", file.name);
+    Err(Failure::new(Exit::Blocked, message).next("try again later, with a new request id"))
+}
+
+/// Adds the stored settings that no file can hold, and returns their revision; 0 for a new zone.
+async fn with_stored_settings(client: &Client, mut file: Zone) -> Result<(Zone, u64), Failure> {
+    let Some(answer) = existing(zone::get(client, file.name.as_str(), false).await)? else {
+        return Ok((file, 0));
+    };
+    let served = name_servers::served(&answer)?;
+    let stored: Zone = export::decode("zone", answer.zone)?;
+    // The import of an export must not freeze the list.
+    if stored.uses_members_as_name_servers() && name_servers::have_same_name_servers(&served, &file)
+    {
+        file.name_servers.clear();
     }
+    let Zone { soa, name_servers, ttl, records, .. } = file;
+    Ok((Zone { soa, name_servers, ttl, records, ..stored }, answer.revision))
 }
 
 /// Says line by line what a file has otherwise than the zone.
