@@ -6,6 +6,7 @@
 //! An ejected endpoint may look clean only because it has no traffic, or because its ratio restarted
 //! at zero with an observer or a changed check. It is therefore on probation for one hold-down. It
 //! stays out of the answer meanwhile, and any ratio above zero counts as at least the limit.
+//! Probation ends early if the endpoint is needed.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -95,6 +96,7 @@ impl ServiceState {
         records: &[Intent],
         at: Timestamp,
     ) -> Option<Timestamp> {
+        self.end_probation_of_served_endpoints();
         let chosen = self.choose_ejections(footings, records, at);
         let mut recheck = None;
         for (name, endpoint) in &mut self.endpoints {
@@ -127,6 +129,16 @@ impl ServiceState {
             }
         }
         recheck
+    }
+
+    /// An endpoint that had to be served early is judged like any other.
+    fn end_probation_of_served_endpoints(&mut self) {
+        for (name, endpoint) in &mut self.endpoints {
+            if endpoint.looked_clean {
+                endpoint.looked_clean =
+                    !self.selection.served.iter().any(|it| it.endpoint == *name);
+            }
+        }
     }
 
     fn choose_ejections(
